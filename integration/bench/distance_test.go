@@ -60,7 +60,8 @@ func far(b testing.TB, urls []string, d distance) []string {
 
 // relay carries connections to the servers until its input ends.
 func (c contender) relay(b testing.TB) {
-	runtime.GOMAXPROCS(1) // threads that look for work would take processor time from the client and the servers
+	// Threads that look for work would take processor time from the client and the servers.
+	runtime.GOMAXPROCS(1)
 	latencies := map[time.Duration]relay.Latency{}
 	var addrs []string
 	for _, r := range c.Routes {

@@ -34,7 +34,8 @@ func BenchmarkHeld(b *testing.B) {
 		{nodes, 10_000, shortTTL, shortTTL, true},
 		{nodes, 100_000, defaultTTL, defaultTTL / 3, false},
 		{1, 100_000, defaultTTL, defaultTTL / 3, false},
-		{nodes, 1_000_000, 2 * time.Minute, 40 * time.Second, false}, // the default TTL would take 100 000 renewals a second, too many for two cores
+		// For a million locks the default TTL would take 100 000 renewals a second, too many for two cores.
+		{nodes, 1_000_000, 2 * time.Minute, 40 * time.Second, false},
 	} {
 		b.Run(fmt.Sprintf("locks=%d,nodes=%d", row.n, row.nodes), func(b *testing.B) {
 			set := servers.Start(b, row.nodes)

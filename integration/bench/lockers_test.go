@@ -37,7 +37,8 @@ type locker struct {
 // variants returns redlock with default settings and the four variants of redsync, as far as onlyEnv selects them. Each is connected, and
 // prepared for that many concurrent calls.
 func variants(b testing.TB, urls []string, concurrent int) []locker {
-	peers := redsyncVariants(b, urls, concurrent) // first: their many new connections could make a pool's requests time out
+	// The peers come first: their many new connections could make a pool's requests time out.
+	peers := redsyncVariants(b, urls, concurrent)
 	if !selected(b, redlockName) {
 		return peers
 	}

@@ -57,7 +57,8 @@ func BenchmarkOpenLoop(b *testing.B) {
 				}
 				t.add(d, l.name, inTurns[i].p50(), atOnce[i].p99(), p50, p99, inTurns[i].failed+atOnce[i].failed)
 			}
-			if d.etcd { // it starts only now, so that its heartbeats and disk writes disturb no other variant
+			if d.etcd {
+				// etcd starts only now, so that its heartbeats and disk writes disturb no other variant.
 				etcd := etcdVariant(b, d.distance)
 				warmUp(b, etcd, 16)
 				for _, r := range offerInTurns(b, etcd, rateInTurns, rounds, turn) {

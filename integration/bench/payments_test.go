@@ -25,7 +25,8 @@ import (
 const (
 	bankAccounts = 10_000
 	bankOpening  = 1_000_000
-	hotAccount   = "shop" // sorts after the others, which are numbers: who locks in order holds it for the shortest time
+	// hotAccount sorts after the others, which are numbers: who locks in order holds it for the shortest time.
+	hotAccount = "shop"
 
 	bankInstances = 4 // of each variant, as of a service; each has its own Redis clients
 	bankCallers   = 512
@@ -61,7 +62,8 @@ func BenchmarkPayments(b *testing.B) {
 			for range bankInstances {
 				instances[v.name] = append(instances[v.name], v.open(b))
 			}
-			bank.measure(b, instances[v.name], time.Second, betweenAny) // opens connections, and prepares statements
+			// This opens connections, and prepares statements.
+			bank.measure(b, instances[v.name], time.Second, betweenAny)
 		}
 	}
 

@@ -72,8 +72,9 @@ func startMariaDB(noSync bool) (*server, error) {
 		flush = "0"
 	}
 	return start(program{
+		// In a shared tmpdir, servers delete each other's tables.
 		setup: []string{install, "--no-defaults", "--datadir=./data", "--auth-root-authentication-method=normal", "--skip-test-db",
-			"--skip-name-resolve", "--innodb-log-file-size=16M", "--tmpdir=."}, // in a shared one, servers delete each other's tables
+			"--skip-name-resolve", "--innodb-log-file-size=16M", "--tmpdir=."},
 		command: func(dir, port string) ([]string, error) {
 			return []string{binary, "--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
 				"--port=" + port, "--skip-name-resolve", "--innodb-stats-persistent=0", "--innodb-log-file-size=16M",

@@ -39,7 +39,8 @@ type server struct {
 
 // start returns once the server listens. If it returns an error, there is nothing to close.
 func start(p program) (*server, error) {
-	dir, err := os.MkdirTemp("", "redlock-database") // not in the test's directory, which only its owner may enter
+	// It is not in the test's directory, which only its owner may enter.
+	dir, err := os.MkdirTemp("", "redlock-database")
 	if err != nil {
 		return nil, err
 	}

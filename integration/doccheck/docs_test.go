@@ -103,7 +103,8 @@ func TestDocsShowOnlyCodeThatTestsCompile(t *testing.T) {
 		blocks = append(blocks, mention{block.file, strings.ReplaceAll(block.text, "//\t", "")})
 	}
 	for _, block := range blocks {
-		if block.file == "docs/tutorial.md" || slices.Contains(readme[:2], block) { // integration/docexamples/tutorial builds these from the page
+		if block.file == "docs/tutorial.md" || slices.Contains(readme[:2], block) {
+			// integration/docexamples/tutorial builds these from the page.
 			continue
 		}
 		code := codeOf(block.text)
@@ -139,7 +140,7 @@ func TestDocsNameATestForEachFault(t *testing.T) {
 // A hash tells a reader nothing, and a seed replays only until the code changes.
 func TestDocsNameNoCommitsOrSeeds(t *testing.T) {
 	hash, seed := regexp.MustCompile(`\b(?:[0-9a-f]{7}|[0-9a-f]{40})\b`), regexp.MustCompile(`SEED=\d+`)
-	verified := regexp.MustCompile("(?m)^\\| `make [^`]+` \\| [0-9a-f]+ \\|") // a row of make verify
+	verified := regexp.MustCompile("(?m)^\\| `make [^`]+` \\| [0-9a-f]+ \\|") // a make verify row
 	for file, text := range filesMatching(t, `^(README|CHANGELOG|docs/.*)\.md$`) {
 		if file == "docs/upgrading.md" { // the untagged releases have no other name
 			continue

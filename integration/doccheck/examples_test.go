@@ -62,7 +62,8 @@ func hiddenNames(t *testing.T, sources map[string]string) (hidden []mention) {
 	}
 	for name, files := range packages {
 		info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
-		withoutImports := types.Config{Error: func(error) {}} // they are not needed to resolve the package's own names
+		// The imports are not needed to resolve the package's own names.
+		withoutImports := types.Config{Error: func(error) {}}
 		pkg, _ := withoutImports.Check(name, positions, files, info)
 		for _, example := range doc.Examples(files...) {
 			shown := example.Code

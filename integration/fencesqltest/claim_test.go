@@ -101,7 +101,8 @@ func TestNoUpdateIsLostAmongOwnersThatOverlap(t *testing.T) {
 					for range 3 {
 						err := s.store.Tx(ctx, add(1))
 						if errors.Is(err, fencesql.ErrStale) || !assert.NoError(t, err) {
-							_ = redlock.FromContext(ctx).Unlock(ctx) // its renewal may have set a deleted key again
+							// The lock's renewal may have set a deleted key again.
+							_ = redlock.FromContext(ctx).Unlock(ctx)
 							break
 						}
 						mu.Lock()

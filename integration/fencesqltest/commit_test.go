@@ -176,7 +176,8 @@ func (s *site) deadlock(next func(context.Context, *sql.Tx, error) error) error 
 	s.exec("INSERT INTO wallet SELECT seq, 0 FROM seq_2_to_50")
 	rival, err := s.db.Begin()
 	require.NoError(s.t, err)
-	_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1") // InnoDB rolls back the transaction that has written less
+	// InnoDB rolls back the transaction that has written less.
+	_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1")
 	require.NoError(s.t, err)
 
 	return s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {

@@ -16,7 +16,8 @@ func TestADeadlockOnPostgresIsAConflict(t *testing.T) {
 		s.exec("INSERT INTO wallet VALUES (2, 0)")
 		rival, err := s.db.Begin()
 		require.NoError(t, err)
-		_, err = rival.Exec("SET LOCAL deadlock_timeout = '1h'; UPDATE wallet SET cents = 1 WHERE id = 2") // so the other one is the victim
+		// The rival's long deadlock_timeout makes the other transaction the victim.
+		_, err = rival.Exec("SET LOCAL deadlock_timeout = '1h'; UPDATE wallet SET cents = 1 WHERE id = 2")
 		require.NoError(t, err)
 		var crossed func() error
 		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
@@ -80,7 +81,8 @@ func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
 		store := s.newStore(s.db, fencesql.WithIdleLimit(time.Second))
 		ended := func(ctx context.Context, tx *sql.Tx) error {
 			require.NoError(t, add(1)(ctx, tx))
-			s.exec("UPDATE wallet SET cents = cents") // waits until the database has ended the transaction
+			// This waits until the database has ended the transaction.
+			s.exec("UPDATE wallet SET cents = cents")
 			return nil
 		}
 		for name, fn := range map[string]work{

@@ -66,7 +66,8 @@ var stops = []stop{
 	{"read", readBalance, []outcome{rolledBack}},
 	{"large result", largeResult, []outcome{rolledBack}},
 	{"write", "UPDATE wallet", []outcome{rolledBack}},
-	{"commit", "COMMIT", []outcome{rolledBack, unknown}}, // not every driver shows why the connection was closed
+	// At the commit, not every driver shows why the connection was closed.
+	{"commit", "COMMIT", []outcome{rolledBack, unknown}},
 	{"unlock", afterTx, []outcome{committed}},
 }
 

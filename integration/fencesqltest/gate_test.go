@@ -14,12 +14,13 @@ import (
 
 // gate is a proxy that holds back one COMMIT on its way to the database, as a long distance does.
 type gate struct {
-	site    *site
-	dsn     string       // of the gate
-	db      *sql.DB      // connects through the gate
-	epoch   atomic.Int64 // connections of an earlier epoch are forgotten
-	armed   atomic.Bool
-	shut    atomic.Bool // new connections are refused, such as the one by which a driver cancels a statement
+	site  *site
+	dsn   string       // of the gate
+	db    *sql.DB      // connects through the gate
+	epoch atomic.Int64 // connections of an earlier epoch are forgotten
+	armed atomic.Bool
+	// shut means that new connections are refused, such as the one by which a driver cancels a statement.
+	shut    atomic.Bool
 	commits chan heldCommit
 }
 

@@ -61,7 +61,8 @@ func (s *site) requireTruthful(deposit func(context.Context, mishap) error) {
 	require.ErrorIs(s.t, deposit(s.own(resource), returnsError), errRefused)
 	require.EqualValues(s.t, 102, s.balance())
 
-	if err := deposit(s.own(resource), ignoresError); s.dialect == fencesql.MySQL { // it undoes only the statement
+	if err := deposit(s.own(resource), ignoresError); s.dialect == fencesql.MySQL {
+		// MySQL undoes only the statement.
 		require.NoError(s.t, err)
 		require.EqualValues(s.t, 103, s.balance())
 	} else {

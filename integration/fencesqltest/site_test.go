@@ -32,7 +32,8 @@ func TestMain(m *testing.M) {
 		runOwner(config)
 		return
 	}
-	_ = flag.Set("test.parallel", "8") // the tests mostly wait; the command line can still override it
+	// The tests mostly wait. The command line can still override this.
+	_ = flag.Set("test.parallel", "8")
 	m.Run()
 	if err := servers.Close(); err != nil {
 		panic(err)

@@ -71,7 +71,8 @@ func TestTableNamesStayText(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
 		schema := map[fencesql.Dialect]string{fencesql.Postgres: "public", fencesql.MySQL: s.database.Name, fencesql.SQLite: "main"}[s.dialect]
 		for _, name := range []string{"select", `x"; DROP TABLE wallet; --`, "x`; DROP TABLE wallet; #", `it's ? $1 %s \ é`, "stored"} {
-			if s.driver == onBun.driver && strings.Contains(name, "'") { // it takes that for the start of a string, and the claim fails
+			if s.driver == onBun.driver && strings.Contains(name, "'") {
+				// This driver takes the quote for the start of a string, and the claim fails.
 				continue
 			}
 			bare, qualified := s.newStore(s.db, fencesql.WithTable(name)), s.newStore(s.db, fencesql.WithTable(schema+"."+name))

@@ -14,8 +14,9 @@ import (
 // Client is a pool in the harness's own process. Take its locks through the recorder.
 type Client struct {
 	*redlocktest.Recorder
-	Pool  *redlock.Pool
-	Close func() // gives back its locks; those that a node does not confirm expire. It may be called again
+	Pool *redlock.Pool
+	// Close gives back the client's locks; those that a node does not confirm expire. It may be called again.
+	Close func()
 
 	w *World
 }

@@ -19,8 +19,9 @@ type Cluster struct {
 	Timing
 	Votes     int           // 1 or 3
 	DownAfter time.Duration // cluster-node-timeout; 0: the server's default
-	Direct    bool          // no proxies stand between members and clients, so the site offers none of [ClusterFaults]
-	Options   []servers.Option
+	// Direct means that no proxies stand between members and clients, so the site offers none of [ClusterFaults].
+	Direct  bool
+	Options []servers.Option
 }
 
 // Start skips the test without processes of Redis 7 or later.
@@ -28,7 +29,8 @@ func (c Cluster) Start(t testing.TB) *Site {
 	cluster := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: c.DownAfter, Cuts: !c.Direct}, c.Options...)
 	site := &Site{Name: fmt.Sprintf("a cluster with votes=%d", c.Votes), Timing: c.Timing, URLs: []string{cluster.URL(c.Votes)}}
 	if !c.Direct {
-		site.Faults = slices.DeleteFunc(slices.Clone(ClusterFaults), func(f *Fault) bool { return f.Scope != OnNode }) // the others must not overlap these
+		// The other faults must not overlap those on a node.
+		site.Faults = slices.DeleteFunc(slices.Clone(ClusterFaults), func(f *Fault) bool { return f.Scope != OnNode })
 	}
 	masters := map[*servers.Server]bool{}
 	for vote := range c.Votes {

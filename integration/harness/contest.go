@@ -16,7 +16,8 @@ import (
 
 const (
 	heldLocks = 12
-	coveted   = 3        // how many of a taker's leases others try for. The newest outlast the others, and an old master has granted them
+	// coveted is how many of a taker's leases others try for. The newest outlast the others, and an old master has granted them.
+	coveted   = 3
 	sharedKey = "shared" // the resource for which clients wait
 	tick      = 100 * time.Millisecond
 )
@@ -38,7 +39,8 @@ type Contest struct {
 	stop          context.CancelFunc
 	working       sync.WaitGroup // ends with stop
 
-	rivalTurn sync.Mutex // held during each of the rival's rounds, so holding it keeps the rival quiet
+	// rivalTurn is held during each of the rival's rounds, so holding it keeps the rival quiet.
+	rivalTurn sync.Mutex
 
 	mu           sync.Mutex // guards the fields below, and taker.leases
 	held         [heldLocks]*redlocktest.RecordedLock

@@ -58,7 +58,8 @@ type masterChange struct {
 	alone                  time.Duration // from then on only the new master can have granted locks
 	lastWrite              atomic.Int64  // that the old master took
 	froze                  bool
-	overslept              bool // it was frozen for longer than F: no setting stops its writes, so clients must refuse it
+	// overslept means that the old master was frozen for longer than F: no setting stops its writes, so clients must refuse it.
+	overslept bool
 }
 
 // writeEvery is the time between two writes to the old master.
@@ -77,7 +78,8 @@ func timed(name string, play func(*masterChange)) *Fault {
 		struck := w.History.Now()
 		play(h)
 		h.old.Rejoin()
-		time.Sleep(h.alone + w.TTL - w.History.Now()) // rivals try until the locks have expired that the new master may not know
+		// Rivals try until the locks have expired that the new master may not know.
+		time.Sleep(h.alone + w.TTL - w.History.Now())
 
 		times := &FailoverTimes{Promoted: h.promoted - struck, Found: h.found - struck, Followed: max(0, h.followed-struck), Voted: h.voted - struck, Froze: h.froze}
 		if h.group.Server() != h.old && !h.overslept {
@@ -92,7 +94,8 @@ func timed(name string, play func(*masterChange)) *Fault {
 func (h *masterChange) kill() {
 	h.old.Kill()
 	h.replace()
-	var restarting sync.WaitGroup // a new container may take longer than the vote, whose time is measured
+	// A new container may take longer than the vote, whose time is measured.
+	var restarting sync.WaitGroup
 	defer restarting.Wait()
 	restarting.Go(h.old.Restart)
 	h.awaitVote()

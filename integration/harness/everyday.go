@@ -18,8 +18,9 @@ import (
 
 const (
 	hosts    = 3
-	keptEach = 2               // locks that each host holds from start to end
-	jobOnce  = 3 * time.Second // for which a job's hold stays: no longer than any key may after its release
+	keptEach = 2 // locks that each host holds from start to end
+	// jobOnce is for how long a job's hold stays: no longer than any key may after its release.
+	jobOnce = 3 * time.Second
 
 	newPoolEvery = 500 * time.Millisecond
 	cronEvery    = 1500 * time.Millisecond

@@ -15,7 +15,8 @@ const downAfter = 2 * time.Second
 // fate is what happens to the old master in a failover.
 type fate struct {
 	strike func(old *servers.Server) // before the promotion
-	wake   func(old *servers.Server) // when the step is over; it then still believes that it is the master
+	// wake is called when the step is over. The old master then still believes that it is the master.
+	wake func(old *servers.Server)
 }
 
 var (

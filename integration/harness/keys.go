@@ -22,7 +22,8 @@ const (
 	keysEvery  = 500 * time.Millisecond
 	lookingFor = 300 * time.Millisecond // how long reading a node's keys may take; it may be frozen
 
-	othersPrefix = "_" // of keys on the nodes that are not the workload's, and that no check looks at
+	// othersPrefix begins the keys on the nodes that are not the workload's, and that no check looks at.
+	othersPrefix = "_"
 )
 
 // watchKeys records the keys on the nodes until ctx ends, for the check "tidy". With a short TTL all expire before they could be too late.
@@ -87,10 +88,12 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 
-	tag := strings.TrimSuffix(string(w.Keyspace(node)), keyPrefix) // in a cluster, the server may have other nodes' keys, too
+	// In a cluster, the server may have other nodes' keys, too.
+	tag := strings.TrimSuffix(string(w.Keyspace(node)), keyPrefix)
 	keys, err := c.Keys(ctx, tag+"[^"+othersPrefix+"]*").Result()
 	keys = slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, protocol.Reserved) })
-	at := w.History.Now() // read the clock first: a key that exists after this moment also existed at it
+	// Read the clock first: a key that exists after this moment also existed at it.
+	at := w.History.Now()
 	values, _ := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, k := range keys {
 			p.Get(ctx, k)
@@ -101,7 +104,8 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 		if errors.Is(value.Err(), redis.Nil) {
 			continue
 		}
-		if value.Err() != nil && !redis.HasErrorPrefix(value.Err(), "WRONGTYPE") { // the server is no master any more, or it is down
+		if value.Err() != nil && !redis.HasErrorPrefix(value.Err(), "WRONGTYPE") {
+			// The server is no master any more, or it is down.
 			return nil, value.Err()
 		}
 		tokens := []string{value.(*redis.StringCmd).Val()}

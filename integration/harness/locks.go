@@ -25,8 +25,10 @@ type Locks struct {
 	Clients   int            // processes
 	Workers   int            // goroutines in each
 	Resources int
-	Held      int      // if positive, each is a service that keeps so many locks; see [worker.Assignment]
-	URLs      []string // their first list of nodes; nil: all of the site's, through proxies of their own
+	// Held, if positive, makes each client a service that keeps so many locks; see [worker.Assignment].
+	Held int
+	// URLs is the clients' first list of nodes; nil: all of the site's, through proxies of their own.
+	URLs []string
 
 	world     *World // this group is set by Start
 	store     *servers.Server

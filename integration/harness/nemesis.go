@@ -12,8 +12,9 @@ import (
 // once than docs/safety.md allows, except by faults that are meant to take a majority.
 type Random struct {
 	Duration time.Duration // all is healed by then
-	Pace     time.Duration // average time between two faults; they come slower if the promise requires it
-	Only     []string      // the names of the faults; nil: all
+	// Pace is the average time between two faults; they come slower if the promise requires it.
+	Pace time.Duration
+	Only []string // the names of the faults; nil: all
 }
 
 // Play makes a plan and carries it out. Then it gives the nodes time to recover.
@@ -39,7 +40,8 @@ func (r Random) Play(ctx context.Context, w *World) {
 // promise does not allow both at once. All steps after that one wait, too, and those that no longer fit are left out.
 func (r Random) carryOut(ctx context.Context, w *World, plan []Step) {
 	n := &nemesis{began: time.Now(), promise: promise{world: w}}
-	var running sync.WaitGroup // a goroutine for each step under way; each ends with its step or with ctx
+	// There is a goroutine for each step under way; each ends with its step or with ctx.
+	var running sync.WaitGroup
 	defer running.Wait()
 	late := time.Duration(0)
 	for i, s := range plan {

@@ -91,7 +91,8 @@ func (p *planner) draw(k *Fault, now time.Duration) Step {
 	}
 	many := n/2 + 1 + p.rng.IntN(n-n/2)
 	if k.Name == "flush-majority" {
-		many = n/2 + 1 // the promise does not cover FLUSHALL on all servers together with SCRIPT FLUSH
+		// The promise does not cover FLUSHALL on all servers together with SCRIPT FLUSH.
+		many = n/2 + 1
 	}
 	suits := func(i int) bool { return k.suits(p.world.Nodes[i]) }
 	switch k.Scope {

@@ -57,9 +57,10 @@ type Standalone struct {
 
 	Provider servers.Provider // "": the first that is available
 	Clocks   bool             // each server has a clock of its own, unless it is a container
-	Disks    bool             // the first nodes, a majority, keep an append-only file, and the others their last snapshot
-	Fresh    bool             // see Site
-	Options  []servers.Option
+	// Disks means that the first nodes, a majority, keep an append-only file, and the others their last snapshot.
+	Disks   bool
+	Fresh   bool // see Site
+	Options []servers.Option
 }
 
 // Plain returns five servers with all that faults may need.

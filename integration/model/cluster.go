@@ -39,19 +39,22 @@ type clusterModel struct {
 type clusterFlaw int8
 
 const (
-	clusterSound        clusterFlaw = iota
-	clusterNoCensus                 // a server counts while it serves the slot
-	clusterOneCensus                // a census counts for as long as the connection lasts
-	clusterByPongs                  // after the first census, F is counted from the server's pong-recv
-	clusterFewWitnesses             // one witness fewer lets a server count
-	clusterAnyWitness               // a replaced master of another shard is a witness
-	clusterWaitsAtOnce              // the wait begins before any witness has named the server
-	clusterWaitsEarly               // floor(n/2) witnesses begin the wait
-	clusterBridgesEarly             // floor(n/2) witnesses let it bridge
-	clusterWinsBack                 // an assumption: the old master raises its epoch, by BUMPEPOCH, an import or a collision
-	clusterVoidsOnLapse             // the same, but the marker is voided as soon as the server's time runs out
-	clusterForgets                  // an assumption: a witness returns to a claim with a lower epoch
-	clusterAlone                    // an assumption: there is no witness
+	clusterSound     clusterFlaw = iota
+	clusterNoCensus              // a server counts while it serves the slot
+	clusterOneCensus             // a census counts for as long as the connection lasts
+	// With clusterByPongs, F is counted from the server's pong-recv after the first census.
+	clusterByPongs
+	clusterFewWitnesses // one witness fewer lets a server count
+	clusterAnyWitness   // a replaced master of another shard is a witness
+	clusterWaitsAtOnce  // the wait begins before any witness has named the server
+	clusterWaitsEarly   // floor(n/2) witnesses begin the wait
+	clusterBridgesEarly // floor(n/2) witnesses let it bridge
+	// clusterWinsBack is an assumption: the old master raises its epoch, by BUMPEPOCH, an import or a collision.
+	clusterWinsBack
+	// clusterVoidsOnLapse is the same, but the marker is voided as soon as the server's time runs out.
+	clusterVoidsOnLapse
+	clusterForgets // an assumption: a witness returns to a claim of a lower epoch
+	clusterAlone   // an assumption: there is no witness
 )
 
 // clusterClaim is a server's claim to the slot. A later constant has a higher epoch, but may be made earlier.

@@ -37,11 +37,13 @@ type fenceModel struct {
 	stripeOf [fenceResources]int // of each resource
 	propose  uint8               // each acquisition proposes 0 (none) up to this
 	losses   uint8               // how often nodes may lose their memory, in total
-	clocks   bool                // they agree to within a guard: an acquisition that begins a guard later proposes more
-	blank    bool                // a loss takes all data; otherwise the node may also keep its keys, or everything
-	resends  uint8               // acquisitions whose acquire may reach a node twice, one bit each
-	rule     fenceRule           // the rules of the protocol that are broken
-	unique   bool                // ask only whether two owners have one fence
+	// clocks means that the clocks agree to within a guard: an acquisition that begins a guard later proposes more.
+	clocks bool
+	// blank means that a loss takes all data; otherwise the node may also keep its keys, or everything.
+	blank   bool
+	resends uint8     // acquisitions whose acquire may reach a node twice, one bit each
+	rule    fenceRule // the rules of the protocol that are broken
+	unique  bool      // ask only whether two owners have one fence
 
 	renamings []fenceRenaming // set by newFence
 }
@@ -58,36 +60,42 @@ const (
 type fenceRule uint32
 
 const (
-	fenceRaiseNotOurs     fenceRule = 1 << iota // a raise is confirmed although our keys are not there
-	fenceRaiseUncounted                         // a raise writes although our keys are not there, and is not confirmed
-	fenceRaiseOneKey                            // a raise checks only the first of our keys
-	fenceRaiseThenCheck                         // a raise is two commands: it writes, and checks our keys later
-	fenceCheckThenRaise                         // a raise is two commands: it checks our keys, and writes later
-	fenceRaiseOneStripe                         // a raise raises the first of our stripes only
-	fenceCountAbove                             // a raise is also confirmed if the grant answered more than m
-	fenceRefillEarly                            // refills may be sent before the lock is reported
-	fenceRefillCounts                           // such an early refill counts as carrying
-	fenceRefillSpends                           // after such a refill the node's grant no longer counts
-	fenceUnstored                               // the answer may never be stored
-	fenceStoredLater                            // the answer is stored by a second command
-	fenceNoRaise                                // K grants that answered at most m are enough
-	fenceSmallest                               // the fence is the smallest of K answers
-	fenceOnlyEqual                              // no raise is ever sent: only K equal answers make a lock
-	fenceDieAfterSet                            // SET comes first, and the script may fail between it and the counter
-	fenceResendIncrements                       // a resend that finds its key there increments
-	fenceSilentCopy                             // the other copy of an acquire may arrive after one was counted
-	fenceCopyNeedsM                             // a node that was sent two copies is counted only if it answered m
-	fenceResendOneKey                           // a resend checks only the first of our keys
-	fenceUnsteadyVotes                          // nodes that forgot grant and confirm at once
-	fenceUnsteadyWrites                         // nodes that forgot write what they are asked, but have no vote
-	fenceReadersShare                           // a reader that finds another reader does not increment the counter
-	fenceHealBefore                             // the stripes may be read before the node forgot
-	fenceHealFew                                // the stripes are read on one node less than a majority
-	fenceHealUnread                             // nothing is read or raised
-	fenceHealUnguarded                          // the stripes are read without waiting for the guard
-	fenceHealOtherRun                           // the swap does not compare the nonce
-	fenceHealFromUnsteady                       // the stripes are read on nodes that forgot, too
-	fenceHealAlone                              // without a steady majority nodes are healed even if clocks differ by more than a guard
+	// fenceRaiseNotOurs: a raise is confirmed although our keys are not there.
+	fenceRaiseNotOurs fenceRule = 1 << iota
+	// fenceRaiseUncounted: a raise writes although our keys are not there, and is not confirmed.
+	fenceRaiseUncounted
+	fenceRaiseOneKey // a raise checks only the first of our keys
+	// fenceRaiseThenCheck: a raise is two commands: it writes, and checks our keys later.
+	fenceRaiseThenCheck
+	// fenceCheckThenRaise: a raise is two commands: it checks our keys, and writes later.
+	fenceCheckThenRaise
+	fenceRaiseOneStripe // a raise raises the first of our stripes only
+	fenceCountAbove     // a raise is also confirmed if the grant answered more than m
+	fenceRefillEarly    // refills may be sent before the lock is reported
+	fenceRefillCounts   // such an early refill counts as carrying
+	fenceRefillSpends   // after such a refill the node's grant no longer counts
+	fenceUnstored       // the answer may never be stored
+	fenceStoredLater    // the answer is stored by a second command
+	fenceNoRaise        // K grants that answered at most m are enough
+	fenceSmallest       // the fence is the smallest of K answers
+	fenceOnlyEqual      // no raise is ever sent: only K equal answers make a lock
+	// fenceDieAfterSet: SET comes first, and the script may fail between it and the counter.
+	fenceDieAfterSet
+	fenceResendIncrements // a resend that finds its key there increments
+	fenceSilentCopy       // the other copy of an acquire may arrive after one was counted
+	fenceCopyNeedsM       // a node that was sent two copies is counted only if it answered m
+	fenceResendOneKey     // a resend checks only the first of our keys
+	fenceUnsteadyVotes    // nodes that forgot grant and confirm at once
+	fenceUnsteadyWrites   // nodes that forgot write what they are asked, but have no vote
+	fenceReadersShare     // a reader that finds another reader does not increment the counter
+	fenceHealBefore       // the stripes may be read before the node forgot
+	fenceHealFew          // the stripes are read on one node less than a majority
+	fenceHealUnread       // nothing is read or raised
+	fenceHealUnguarded    // the stripes are read without waiting for the guard
+	fenceHealOtherRun     // the swap does not compare the nonce
+	fenceHealFromUnsteady // the stripes are read on nodes that forgot, too
+	// fenceHealAlone: without a steady majority nodes are healed even if clocks differ by more than a guard.
+	fenceHealAlone
 )
 
 func (m *fenceModel) breaks(r fenceRule) bool { return m.rule&r != 0 }
@@ -120,9 +128,10 @@ type fenceNode struct {
 	carries uint8             // acquisitions whose fence the node is known to carry
 
 	unsteady bool
-	pending  uint8               // acquisitions not yet reported when the node forgot: dead when the guard is over
-	read     uint8               // nodes whose stripes were read to heal this one
-	most     [fenceStripes]uint8 // the largest stripes read
+	// pending has the acquisitions not yet reported when the node forgot: they are dead when the guard is over.
+	pending uint8
+	read    uint8               // nodes whose stripes were read to heal this one
+	most    [fenceStripes]uint8 // the largest stripes read
 }
 
 func (m *fenceModel) initial() []fenceState {

@@ -15,12 +15,13 @@ import "fmt"
 type aloneRules struct {
 	guard, failover int8
 	apart           int8 // a server's clock is right, or ahead by this much
-	spoilt          int8 // how far the counters are ahead at the start; aloneNothing: there are none
+	spoilt          int8 // how far ahead the counters start; aloneNothing: there are none
 	empty           bool // a new run may begin without counters
 
 	noSkip       bool // counters never advance
 	skipWithVote bool // they advance when the node gets its vote
-	leap         bool // as in older clients, they advance by much more than a wait, once they are half a guard ahead
+	// leap means that, as in older clients, counters advance by much more than a wait, once they are half a guard ahead.
+	leap bool
 }
 
 type aloneState struct {

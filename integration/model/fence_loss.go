@@ -21,7 +21,8 @@ func (m *fenceModel) lose(s fenceState, n int, step fenceStep) {
 		}
 	}
 	if !m.breaks(fenceHealBefore | fenceHealOtherRun) {
-		at.read, at.most = 0, [fenceStripes]uint8{} // a swap that relies on earlier reads fails, because the new run has another nonce
+		// A swap that relies on earlier reads fails, because the new run has another nonce.
+		at.read, at.most = 0, [fenceStripes]uint8{}
 	}
 	if !m.blank {
 		step(fmt.Sprintf("n%d restarts with all its data", n), s.with(n, at))
@@ -92,7 +93,8 @@ func (m *fenceModel) heal(s fenceState, n int, step fenceStep) {
 		at.count[x] = max(at.count[x], at.most[x])
 	}
 	at.unsteady, at.pending = false, 0
-	if !m.breaks(fenceHealOtherRun) { // otherwise another healer may have read the same, and come later
+	// With fenceHealOtherRun, another healer may have read the same, and come later.
+	if !m.breaks(fenceHealOtherRun) {
 		at.read, at.most = 0, [fenceStripes]uint8{}
 	}
 	step(fmt.Sprintf("n%d is healed", n), s.with(n, at))

@@ -17,11 +17,13 @@ type handoverRules struct {
 	tries    int   // to adopt the lock, each with a token of its own
 	restores uint8 // how often a node may come back with old data
 
-	refills    bool // the giver sets missing keys again when it prolongs the lock
-	oldToken   bool // the string has the token of the lock before, for which a renewal may be under way to each node
+	refills bool // the giver sets missing keys again when it prolongs the lock
+	// oldToken means that the string has the token of the lock before, for which a renewal may be under way to each node.
+	oldToken   bool
 	backSets   bool // who gives the token back does not check that it has the key
 	everywhere bool // the giver also prolongs the lock on nodes without a vote
-	overOffers bool // the giver also prolongs the lock where the key is offered to a call that waits for it
+	// overOffers means that the giver also prolongs the lock where the key is offered to a call that waits for it.
+	overOffers bool
 }
 
 const (

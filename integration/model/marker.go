@@ -36,26 +36,30 @@ type markerRules struct {
 	inits      bool // an operator may clear the node while no lock is held
 	rollbacks  bool // the marker of an earlier time comes back in the same run
 	outlives   bool // an old master goes on for longer than F
-	freezes    bool // an old master may wake at any time, with or without its connections; clients send probes
+	// freezes means that an old master may wake at any time, with or without its connections; clients send probes.
+	freezes bool
 
-	trustsLag      bool // clients believe a master that says it has just heard its replicas
-	probesOnce     bool // an acknowledged probe counts for as long as its connection lasts
-	probeFromAck   bool // F is counted from when the acknowledgement is seen, not from when the probe was written
-	noFailover     bool // the nonce is watched for a guard, without F
-	seenFailover   bool // F is added only if the present run began with a promotion
-	healsEarly     bool // the nonce is watched for one tick too few
-	watchFromSend  bool // the watch begins with the sending of the nonce
-	guardPerClient bool // a client that has been connected for guard + F trusts the node, without a marker
+	trustsLag  bool // clients believe a master that says it has just heard its replicas
+	probesOnce bool // an acknowledged probe counts for as long as its connection lasts
+	// probeFromAck means that F is counted from when the acknowledgement is seen, not from when the probe was written.
+	probeFromAck  bool
+	noFailover    bool // the nonce is watched for a guard, without F
+	seenFailover  bool // F is added only if the present run began with a promotion
+	healsEarly    bool // the nonce is watched for one tick too few
+	watchFromSend bool // the watch begins with the sending of the nonce
+	// guardPerClient means that a client that has been connected for guard + F trusts the node, without a marker.
+	guardPerClient bool
 	wallClock      bool // the marker holds a time by the server's clock, which may be set forward
 	processIsRun   bool // the run is the process alone, without its last promotion
-	staleRun       bool // clients do not read the run again after a reconnect, or when a connection outlives a demotion
-	firstUse       bool // a missing marker is taken for a first use, and the node votes at once
-	sameNonce      bool // nonces repeat
-	overwrites     bool // writes do not compare the marker first
-	resends        bool // a write whose connection broke is sent again as it was
-	initByKeys     bool // the operator believes that nothing is held if the node lacks the lock's key
-	initEarly      bool // the operator does not wait until an old master is gone
-	initFromAny    bool // the operator's write may replace a missing marker, not only a nonce
+	// staleRun means that clients do not read the run again after a reconnect, or when a connection outlives a demotion.
+	staleRun    bool
+	firstUse    bool // a missing marker is taken for a first use, and the node votes at once
+	sameNonce   bool // nonces repeat
+	overwrites  bool // writes do not compare the marker first
+	resends     bool // a write whose connection broke is sent again as it was
+	initByKeys  bool // the operator believes nothing is held if the node lacks the lock's key
+	initEarly   bool // the operator does not wait until an old master is gone
+	initFromAny bool // the operator's write may replace a missing marker, not only a nonce
 }
 
 type markerState struct {
@@ -95,8 +99,9 @@ type markerView struct {
 	run     uint8 // of the server at the other end of its connection; 0: not connected
 	nonce   markerValue
 	watched uint8 // time since nonce was first seen, at most guard + F
-	probe   uint8 // for how long a probe that reached the replicas would let the server count; its acknowledgement is not seen yet
-	counts  uint8 // for how long the server counts, by the last acknowledgement that was seen
+	// probe is for how long a probe that reached the replicas would let the server count; its acknowledgement is not seen yet.
+	probe  uint8
+	counts uint8 // for how long the server counts, by the last acknowledgement that was seen
 }
 
 // initial returns two nodes: one that nobody has used, and one that is in use.

@@ -34,7 +34,8 @@ const (
 type revokeState struct {
 	node    [revokeNodes]revokeNode
 	command revokeCommand
-	longest int8 // how long the longest mark lasts, as the nodes have said; after revokeSaid: ticks until the lock is free, as the command has said
+	// longest is how long the longest mark lasts, as the nodes have said. After revokeSaid it is the ticks until the lock is free, as the command has said.
+	longest int8
 }
 
 type revokeNode struct {

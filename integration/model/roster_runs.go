@@ -9,13 +9,15 @@ type rosterModel struct {
 	evicted          bool           // the second list had the seats before
 	claims, restarts int8           // how many there may be; a record has room for 5 and 3
 	restarting       rosterSet      // servers that may restart
-	restored         rosterSet      // servers whose markers may get their votes from an old client or init
-	timeouts         rosterSet      // servers whose fallback may go on without nodes that are alive
-	anySeat          rosterSet      // servers that may claim any seat, and not only that of their position in the list
-	cutOff           rosterSet      // servers that the holder does not reach
-	idle             rosterSet      // servers that make no claim
-	noBridging       bool           // no lock is bridged
-	flaw             rosterFlaw
+	// restored has the servers whose markers may get their votes from an old client or init.
+	restored rosterSet
+	timeouts rosterSet // servers whose fallback may go on without nodes that are alive
+	// anySeat has the servers that may claim any seat, and not only that of their position in the list.
+	anySeat    rosterSet
+	cutOff     rosterSet // servers that the holder does not reach
+	idle       rosterSet // servers that make no claim
+	noBridging bool      // no lock is bridged
+	flaw       rosterFlaw
 }
 
 // rosterFlaw is a broken rule. The run that has it says which.

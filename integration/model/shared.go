@@ -22,9 +22,10 @@ type sharedRules struct {
 const sharedReaders = 3
 
 type sharedState struct {
-	key    sharedKey
-	left   int8                // ticks until the key expires
-	list   [sharedReaders]int8 // ticks until each reader in the list ends; sharedDead: it is over; sharedAbsent: it is not in the list
+	key  sharedKey
+	left int8 // ticks until the key expires
+	// list has the ticks until each reader in the list ends; sharedDead: it is over; sharedAbsent: it is not in the list.
+	list   [sharedReaders]int8
 	vote   [sharedReaders]int8 // for how long each reader counts on this node
 	missed [sharedReaders]bool // a writer had the key since the node last answered this reader
 	writer int8                // for how long the writer counts on it

@@ -18,18 +18,23 @@ type timedRules struct {
 	latest   uint8 // oldest age at which a node still creates a key for a request
 	guard    uint8 // for how long a node that forgot has no vote, plus F
 	failover uint8 // F: how long an old master goes on; 0: there are no replicas
-	drift    uint8 // a node's key may end too early by this much; so every validity is shortened by as much
-	losses   int   // how often nodes restart empty or fail over, in total; endless: without a limit
-	unseen   bool  // a key may vanish unseen, once in a TTL
-	keeps    bool  // a renewal counts on a node without a vote, if more than spare is left of the lock
-	spare    uint8
-	midway   bool // at the start a client has had the lock for a tick, and a node without its key fails over
-	offers   bool // releases offer keys to clients that wait; most runs leave this out, because it only adds refusals
+	// drift is by how much a node's key may end too early; so every validity is shortened by as much.
+	drift  uint8
+	losses int  // how often nodes restart empty or fail over, in total; endless: without a limit
+	unseen bool // a key may vanish unseen, once in a TTL
+	// keeps means that a renewal counts on a node without a vote, if more than spare is left of the lock.
+	keeps bool
+	spare uint8
+	// midway means that at the start a client has had the lock for a tick, and a node without its key fails over.
+	midway bool
+	// offers means that releases offer keys to clients that wait. Most runs leave this out, because it only adds refusals.
+	offers bool
 
-	noElapsedCheck   bool // a quorum counts however long it took
-	noNodeTimeout    bool // a late vote decides a round, if there is validity left
-	fromReply        bool // validity is counted from the reply
-	lateCount        bool // a handle goes on after its deadline, and a renewal counted then moves the deadline
+	noElapsedCheck bool // a quorum counts however long it took
+	noNodeTimeout  bool // a late vote decides a round, if there is validity left
+	fromReply      bool // validity is counted from the reply
+	// lateCount means that a handle goes on after its deadline, and a renewal counted then moves the deadline.
+	lateCount        bool
 	refillVotes      bool // a refilled key is a vote
 	noFailover       bool // a node that forgot has no vote for the guard alone, without F
 	unsteadyAcquires bool // a node in its guard votes in acquires
@@ -37,10 +42,11 @@ type timedRules struct {
 	fewerRenew       bool // the deadline follows one node less than a majority
 	ignoresDrift     bool // validity is not shortened by the drift
 	trustsBareQuorum bool // a lock without margin is believed to survive a loss
-	trustsOldMargin  bool // a lock that had the margin when a key vanished is believed to survive, whatever happens next
-	offersTokens     bool // a release offers a key that another client has
-	takesTokens      bool // an acquire takes another client's key as if it were an offer
-	countsOffers     bool // a client counts an offer as a grant
+	// trustsOldMargin means that a lock that had the margin when a key vanished is believed to survive, whatever happens next.
+	trustsOldMargin bool
+	offersTokens    bool // a release offers a key that another client has
+	takesTokens     bool // an acquire takes another client's key as if it were an offer
+	countsOffers    bool // a client counts an offer as a grant
 }
 
 const endless = -1
@@ -69,7 +75,8 @@ type timedServer struct {
 
 // timedAsk is the state of a client's requests to a node.
 type timedAsk struct {
-	ask  uint8 // the request of the client's present round: timedNone, timedAsked, timedYes or timedKept
+	// ask is the request of the client's present round: timedNone, timedAsked, timedYes or timedKept.
+	ask  uint8
 	good uint8 // time left of a TTL that began with the latest round that this node confirmed
 }
 

@@ -27,8 +27,9 @@ type timedUndoState struct {
 	key    uint8 // how long the key of this token will stay; 0: it is not there
 	newest uint8 // age of the last request that was sent and may create the key
 	moved  bool  // such a request left on a connection that was given up
-	reply  uint8 // a release's reply on its way back: none, timedReplied, or timedSettled if it settles the matter
-	lines  [2][3]timedRequest
+	// reply is a release's reply on its way back: none, timedReplied, or timedSettled if it settles the matter.
+	reply uint8
+	lines [2][3]timedRequest
 }
 
 // timedRequest is a request that waits in a connection: a release, or one that creates the key, with its age. Line 0 is the connection

@@ -56,7 +56,8 @@ func TestStep1ExcludesRedsyncByAURLWithTheGuidesACLRule(t *testing.T) {
 	t.Parallel()
 	server := startShared(t)
 	require.NoError(t, server.Client().Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "+@all", "~payout:*", "~redlock:*").Err())
-	_ = server.Client().Do(t.Context(), "acl", "setuser", "app", "resetchannels", "&redlock:turn:*") // Redis 6.0 has no channel permissions
+	// Redis 6.0 has no channel permissions.
+	_ = server.Client().Do(t.Context(), "acl", "setuser", "app", "resetchannels", "&redlock:turn:*")
 	client := redis.NewClient(&redis.Options{Addr: server.Addr(), Username: "app", Password: "secret", DB: 3})
 	defer client.Close()
 	pool, err := redlock.Open([]string{"redis://app:secret@" + server.Addr() + "/3"}, redlock.WithBestEffort(), redlock.WithKeyPrefix(""))
@@ -77,7 +78,8 @@ func TestStep1KeepsExclusionOnARingInTwoDeploys(t *testing.T) {
 	require.ErrorContains(t, err, "deploy twice")
 
 	old := move.NewOldLocks(ring)
-	for _, url := range shards.URLs() { // so the Ring has the name once on the pool's server, and once on the other
+	// With each shard in turn, the Ring has the name once on the pool's server, and once on the other.
+	for _, url := range shards.URLs() {
 		deploy := func() *move.Locks {
 			l, err := move.NewLocksBesideRing(url)
 			require.NoError(t, err)

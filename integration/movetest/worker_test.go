@@ -69,7 +69,8 @@ func runWorker(config string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	store := fenced.Records{Client: redis.NewClient(&redis.Options{Addr: w.Store})}
-	if fence, err := strconv.ParseUint(os.Getenv("REDLOCK_FENCE"), 10, 64); err == nil { // the command of both.sh
+	if fence, err := strconv.ParseUint(os.Getenv("REDLOCK_FENCE"), 10, 64); err == nil {
+		// This process is the command of both.sh.
 		return increment(ctx, store, fence)
 	}
 	from, errFrom := w.From.open()

@@ -26,7 +26,8 @@ func changesSince(root, base string) (changes, error) {
 			return nil, fmt.Errorf("git cannot tell what has changed since BASE=%s: name a commit or branch of this clone (%w)", base, err)
 		}
 		for name := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
-			text, _ := os.ReadFile(filepath.Join(root, name)) // a directory, such as another clone, has no text
+			// A directory, such as another clone, has no text.
+			text, _ := os.ReadFile(filepath.Join(root, name))
 			changed[name] = string(text)
 		}
 	}

@@ -93,7 +93,8 @@ func instrument(file, text string, mutants []mutant) (string, error) {
 	}
 	source := func(n ast.Node) string { return text[n.Pos()-parsed.FileStart : n.End()-parsed.FileStart] }
 	out, placed := text, map[edit]bool{}
-	for _, decl := range slices.Backward(parsed.Decls) { // so that an insertion moves nothing that is still to come
+	// Go backward, so that an insertion moves nothing that is still to come.
+	for _, decl := range slices.Backward(parsed.Decls) {
 		fn, ok := decl.(*ast.FuncDecl)
 		if !ok || fn.Body == nil {
 			continue

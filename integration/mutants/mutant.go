@@ -74,7 +74,7 @@ func (c check) validate(root string) error {
 	if transcript != nil && !strings.Contains(string(transcript), "== "+name+"\n") {
 		return fmt.Errorf("%s.txt has no case %q", subtest, name)
 	}
-	hasFunction, hasSubtest := false, transcript != nil // a table of subtests may be in another file
+	hasFunction, hasSubtest := false, transcript != nil // another file may have a table of subtests
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {

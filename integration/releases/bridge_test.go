@@ -9,13 +9,15 @@ import (
 
 // The rival knows nothing of renewals on waiting nodes. It waits all the time, and gives the nodes their votes back as we do.
 func TestALockThatOutlastsARestartOfAllServersKeepsAnOlderReleaseOut(t *testing.T) {
-	oldest := func(r release) bool { return r.revision == "675668d" } // later ones acquire by the same rules
+	// Later releases acquire by the same rules.
+	oldest := func(r release) bool { return r.revision == "675668d" }
 	forReleases(t, oldest, func(t *testing.T, old release) {
 		for name, flags := range map[string][]string{"writer": nil, "reader": {"--shared"}} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				k := newKeyspace(t, old, checkout)
-				k.ttl, k.guard = max(k.ttl, 10*time.Second), max(k.guard, 10*time.Second) // time for slow restarts
+				// Leave time for slow restarts.
+				k.ttl, k.guard = max(k.ttl, 10*time.Second), max(k.guard, 10*time.Second)
 				k.redlock(old, "init", "--yes").expect(0)
 				holder := k.startJob(checkout, flags...)
 				fence := holder.acquired()

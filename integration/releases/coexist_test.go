@@ -170,7 +170,8 @@ func TestReleasesWaitInOneQueue(t *testing.T) {
 			fences = append(fences, w.acquired())
 			w.expect(0)
 		}
-		if !testing.Short() { // a waiter has only 200 ms to take its turn, which needs a quiet machine
+		if !testing.Short() {
+			// A waiter has only 200 ms to take its turn, which needs a quiet machine.
 			assert.IsIncreasing(t, fences, "the order of service")
 		}
 	})

@@ -71,7 +71,8 @@ func TestDrillKeepsItsScenariosAndJSONFields(t *testing.T) {
 		}
 		assert.Empty(t, missing(scenarios(old), scenarios(checkout)))
 
-		byChance := regexp.MustCompile(`\.numbers\.\w+\.`) // the keys of these maps say what happened in one run
+		// The keys of these maps say what happened in one run.
+		byChance := regexp.MustCompile(`\.numbers\.\w+\.`)
 		fields := slices.DeleteFunc(shape("", drill(t, old).results), byChance.MatchString)
 		assert.Empty(t, missing(fields, shape("", drill(t, checkout).results)))
 	})

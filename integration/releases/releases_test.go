@@ -21,9 +21,10 @@ var releases = []release{
 const currentFormat = 2
 
 type release struct {
-	revision   string   // a commit or tag
-	format     int      // of its markers: redlock/1, ...
-	exceptions []string // what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see docs/upgrading.md
+	revision string // a commit or tag
+	format   int    // of its markers: redlock/1, ...
+	// exceptions are what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see docs/upgrading.md.
+	exceptions []string
 }
 
 func (r release) coexists() bool   { return r.format == currentFormat }

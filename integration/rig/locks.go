@@ -126,7 +126,8 @@ func AwaitLoss(t *testing.T, l *redlock.Lock) (late time.Duration) {
 	timeout := time.After(time.Until(until) + Patience)
 	for {
 		var again <-chan time.Time
-		if time.Since(began) < NodeTimeout { // a renewal that was answered before the fault may still be counted
+		if time.Since(began) < NodeTimeout {
+			// A renewal that was answered before the fault may still be counted.
 			until, again = Deadline(l, until), time.After(time.Millisecond)
 		}
 		select {

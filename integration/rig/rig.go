@@ -69,7 +69,8 @@ func NewRigWith(t *testing.T, opts []servers.Option, traits ...Trait) *Rig {
 	before := goroutines()
 	t.Cleanup(func() {
 		defer checkGoroutines(t, before)
-		defer r.close() // also if a check below ends this function: an open pool would look like a second leak
+		// Close also if a check below ends this function: an open pool would look like a second leak.
+		defer r.close()
 		r.checkKeys()
 	})
 	return r

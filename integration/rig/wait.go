@@ -16,8 +16,10 @@ import (
 
 const (
 	NodeTimeout = 250 * time.Millisecond // the default
-	Slack       = 100 * time.Millisecond // how long a quiet machine may take to run a goroutine that is due
-	Patience    = 20 * time.Second       // for all that must happen, however busy the machine is; less than the default TTL
+	// Slack is how long a quiet machine may take to run a goroutine that is due.
+	Slack = 100 * time.Millisecond
+	// Patience is for all that must happen, however busy the machine is. It is less than the default TTL.
+	Patience = 20 * time.Second
 )
 
 // Eventually calls ask until that returns nil. If that outlasts Patience, it fails the test with ask's last error. So ask must not return a

@@ -28,7 +28,8 @@ type ClusterSpec struct {
 	NodeTimeout time.Duration // cluster-node-timeout; 0: the server's default, 15 s
 	TLS         bool          // for clients, the bus and replication
 	Certificate *Certificate  // for TLS; nil: a new one
-	Cuts        bool          // all traffic passes proxies, so that members can be cut off; needs Linux
+	// Cuts means that all traffic passes proxies, so that members can be cut off. It needs Linux.
+	Cuts bool
 }
 
 // Cluster is a Redis Cluster of processes. A method that cannot do its work fails the test and ends the calling goroutine.

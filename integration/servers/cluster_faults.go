@@ -10,7 +10,7 @@ type FailoverMode string
 
 // The modes of CLUSTER FAILOVER.
 const (
-	Orderly  FailoverMode = ""         // the master pauses its clients until the replica has caught up
+	Orderly  FailoverMode = ""         // the master pauses its clients until the replica catches up
 	Force    FailoverMode = "FORCE"    // without the master, by election
 	Takeover FailoverMode = "TAKEOVER" // without anybody; works on a replica that is cut off
 )

@@ -133,7 +133,8 @@ func (p *process) cutOff(context.Context) error {
 	if p.peers == nil {
 		return errors.New("a Sentinel that is a process cannot be cut off")
 	}
-	p.peers.Freeze() // like a network that drops packets, and they are sent again: nobody learns that a connection ended, either
+	// This is like a network that drops packets, and they are sent again: nobody learns that a connection ended, either.
+	p.peers.Freeze()
 	return nil
 }
 

@@ -61,7 +61,8 @@ func startProcesses(t testing.TB, n int, cfg config) ([]node, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs := make([]string, n) // made here: TempDir may fail the test, and only the test's own goroutine may do that
+	// The directories are made here: TempDir may fail the test, and only the test's own goroutine may do that.
+	dirs := make([]string, n)
 	for i := range dirs {
 		dirs[i] = t.TempDir()
 	}

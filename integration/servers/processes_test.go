@@ -39,7 +39,8 @@ func TestServerComesBackOnceItsPortIsFree(t *testing.T) {
 	up := make(chan error, 1)
 	go func() { up <- p.up(context.Background(), false) }()
 	refused := func(context.Context) error {
-		_, err := os.Stat(filepath.Join(p.dir, "redis-3.log")) // the second try after the first start
+		// This is the log of the second try after the first start.
+		_, err := os.Stat(filepath.Join(p.dir, "redis-3.log"))
 		return err
 	}
 	require.NoError(t, await(t.Context(), nil, refused))

@@ -118,7 +118,8 @@ type node interface {
 	addr() string                                // host:port, never changes
 	socket() string                              // path of its unix socket, if there is one
 	up(ctx context.Context, keepData bool) error // starts a dead server again
-	kill(ctx context.Context) error              // also ends a frozen server; requests that it has not executed yet are never executed
+	// kill also ends a frozen server; requests that it has not executed yet are never executed.
+	kill(ctx context.Context) error
 	freeze(ctx context.Context) error
 	thaw(ctx context.Context) error
 	close(ctx context.Context) error // works in every state and leaves nothing behind

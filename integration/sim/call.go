@@ -38,9 +38,9 @@ const (
 // terms are the options of a call. Zero leaves an option out.
 type terms struct {
 	ttl, lease, maxHold, minHold, retry time.Duration
-	grace, maxWait                      time.Duration // a maxWait of noWait stands for WithMaxWait(0)
+	grace, maxWait                      time.Duration // a maxWait of noWait means WithMaxWait(0)
 	fair, nested, toCompletion          bool
-	once                                bool // minHold is given as WithOnce, where that fits the call
+	once                                bool // minHold is given as WithOnce, if that fits the call
 }
 
 const noWait = time.Duration(-1)
@@ -68,7 +68,8 @@ func (p plan) drawCall(r *rand.Rand, names []string) call {
 func (p plan) drawTerms(r *rand.Rand) terms {
 	t := terms{fair: r.IntN(4) == 0 || p.Fair, nested: r.IntN(8) == 0}
 	life := p.TTL
-	if r.IntN(8) == 0 && p.Class != alone && p.Class != rollout && p.Class != paced { // there it must outlast F and a downtime
+	// In the classes alone, rollout and paced, the TTL must outlast F and a downtime.
+	if r.IntN(8) == 0 && p.Class != alone && p.Class != rollout && p.Class != paced {
 		life = p.TTL / 2
 		t.ttl = life
 	}

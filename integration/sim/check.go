@@ -64,22 +64,27 @@ const (
 type checker struct {
 	w *world
 
-	mu       sync.Mutex                // guards the fields below
-	held     []*hold                   // in use, or owners still
-	minHolds []*hold                   // all that had a minimum hold
-	tampered map[string]tampering      // by token
-	calls    map[*waiting]bool         // that wait
-	claimed  map[*client][]*claim      // all calls, until they have failed or unlocked
-	led      []string                  // the resource of each call of Lead that has not returned
-	last     map[string]*hold          // by resource: its latest owner; of readers, the one with the highest fence
-	wrote    map[string]*hold          // by resource: the latest owner that was no reader
-	reads    map[string]bool           // the tokens of readers
-	kepts    map[string]time.Duration  // until when nodes may have tokens without a handle: handoffs and minimum holds
-	loose    bool                      // nothing keeps fences in order any more: counters were lost, and the clocks differ
-	orphans  map[suspect]bool          // keys that no release can be expected to remove; without a node, on all of them
-	seen     map[suspect]time.Duration // since when a node has had a key that nobody wants
-	ended    bool                      // only the last calls are left, which find out whether the nodes serve
-	found    []Violation
+	mu       sync.Mutex           // guards the fields below
+	held     []*hold              // in use, or owners still
+	minHolds []*hold              // all that had a minimum hold
+	tampered map[string]tampering // by token
+	calls    map[*waiting]bool    // that wait
+	claimed  map[*client][]*claim // all calls, until they have failed or unlocked
+	led      []string             // the resource of each call of Lead that has not returned
+	// last has, by resource, its latest owner; of readers, the one with the highest fence.
+	last  map[string]*hold
+	wrote map[string]*hold // by resource: the latest owner that was no reader
+	reads map[string]bool  // the tokens of readers
+	// kepts says until when nodes may have tokens without a handle: handoffs and minimum holds.
+	kepts map[string]time.Duration
+	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks differ.
+	loose bool
+	// orphans are keys that no release can be expected to remove; without a node, on all of them.
+	orphans map[suspect]bool
+	seen    map[suspect]time.Duration // since when a node has had a key that nobody wants
+	// ended means that only the last calls are left, which find out whether the nodes serve.
+	ended bool
+	found []Violation
 }
 
 func newChecker(w *world) *checker {
@@ -160,7 +165,8 @@ func (k *checker) rises(h *hold) {
 			before = k.wrote[r] // readers may have the same fence
 		}
 		if before != nil && h.fence <= before.fence && (h.clouded() || k.tampered[h.Token()] >= shaken) {
-			continue // its keys vanished between the grant and now, and nobody could see that: a store refuses it
+			// Its keys vanished between the grant and now, and nobody could see that: a store refuses it.
+			continue
 		}
 		if before != nil && !k.loose && h.fence <= before.fence {
 			k.violate(ruleFence, "%v after %v", h, before)

@@ -18,7 +18,7 @@ type client struct {
 	links    []*link
 	spelling spelling
 	via      func(*link) *redis.Client // how its next pool finds a node
-	rotates  bool                      // its next pool gets a new go-redis client for each connection
+	rotates  bool                      // its next pool gets a new go-redis client per connection
 	pool     atomic.Pointer[pool]
 	calls    atomic.Int64  // acquiring calls under way
 	dead     atomic.Bool   // killed: cut off for good

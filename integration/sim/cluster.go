@@ -27,7 +27,8 @@ type topology struct {
 	NodeTimeout, Ping time.Duration // of its bus
 	Empty             bool          // "redlock init" has not run
 	Partial           bool          // cluster-require-full-coverage no
-	Successor         int           // the shards of a second, empty cluster. If there is one, clients have one seed: a name that can move to it
+	// Successor is the number of shards of a second, empty cluster. If there is one, clients have one seed: a name that can move to it.
+	Successor int
 }
 
 // settling returns how long the members' views may take to agree, once they reach each other: one ping to learn of a new master, and one to
@@ -81,7 +82,8 @@ func newCluster(w *world) *cluster {
 	if t.Successor > 0 {
 		c.successor = peer.NewCluster(2, t.Successor, 0)
 		members = slices.Concat(members, c.successor.Members)
-		w.addHost(seedName, peer.NewFaulty(seedName).Server) // nobody reaches this server: see pointSeed
+		// Nobody reaches this server: see pointSeed.
+		w.addHost(seedName, peer.NewFaulty(seedName).Server)
 	}
 	for _, m := range members {
 		i := w.addHost(m.Name, m.Server).index

@@ -10,7 +10,8 @@ var crowdFaults = []fault{
 		if x.rng.IntN(4) > 0 {
 			return false
 		}
-		if !sleep(x.w.ctx, 2*x.w.plan.TTL) { // they have been up for long, and do not look as if they had just been started
+		// After this the nodes have been up for long, and do not look as if they had just been started.
+		if !sleep(x.w.ctx, 2*x.w.plan.TTL) {
 			return false
 		}
 		x.logf("all nodes flushed")

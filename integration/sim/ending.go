@@ -46,7 +46,8 @@ func (k *checker) evidentLoss(h *hold) string {
 			return "its work outlasted the pool by more than a TTL"
 		}
 	case !p.steady() || isShared: // no release is sent, or its answers may be lost
-	case time.Until(h.ValidUntil()) < p.NodeTimeout: // they may come after the deadline, when a missing key proves nothing
+	case time.Until(h.ValidUntil()) < p.NodeTimeout:
+		// The answers may come after the deadline, when a missing key proves nothing.
 	case how == revoked:
 		return wasRevoked
 	case how == deleted:
@@ -115,9 +116,12 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 		k.violate(ruleCut, "%v, with a maximum hold of %v", h, h.root.maxHold)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case lost.Reason == redlock.LossSilence && h.outranLongerLease():
-	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
-	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
-	case lost.Reason != redlock.LossTaken && rivals: // nodes were taken away, and rivals occupied the spare ones
+	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred:
+		// The replica did not know yet that the lock had a new owner.
+	case lost.Reason == redlock.LossTaken && p.Class == clocks:
+		// A wrong clock may expire a key while rivals occupy the spare nodes.
+	case lost.Reason != redlock.LossTaken && rivals:
+		// Nodes were taken away, and rivals occupied the spare ones.
 	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && k.hasNoSpareYet(h):
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)

@@ -26,7 +26,8 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 	dead := x.rng.IntN(2) == 0
 	unnoticed := between(x.rng, 0, p.TTL/8)
 	goesOn := pick(x.rng, []time.Duration{between(x.rng, 0, p.Failover), p.Failover})
-	var frozen time.Duration // an old master that wakes does not know for how long its replicas have been gone
+	// An old master that wakes does not know for how long its replicas have been gone.
+	var frozen time.Duration
 	if p.Bounded && x.rng.IntN(2) == 0 {
 		frozen = between(x.rng, 0, 2*p.Failover)
 		goesOn += frozen

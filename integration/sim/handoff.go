@@ -64,7 +64,8 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 		switch {
 		case !h.pool.isClosed():
 			k.result(h, fmt.Errorf("handoff: %w", err))
-		case wasOpen && !errors.Is(err, redlock.ErrLost): // Close has ended its wait for the answers, so no later Unlock knows them
+		case wasOpen && !errors.Is(err, redlock.ErrLost):
+			// Close has ended the handoff's wait for the answers, so no later Unlock knows them.
 			k.mu.Lock()
 			if h.owesLoss == wasRevoked || h.owesLoss == wasDeleted {
 				h.owesLoss = ""
@@ -93,7 +94,8 @@ func (c *client) adopt(r *rand.Rand, o *handoff, body func(*hold)) {
 			check.report(ruleTwice, "%v", h)
 		case spent >= 0:
 			check.report(ruleSpent, "%v, %v after ErrHandoffSpent", h, spent)
-		case p.gentle() && p.Class != alone && expired > p.NodeTimeout+p.TTL/50: // the way to the nodes, and the drift
+		case p.gentle() && p.Class != alone && expired > p.NodeTimeout+p.TTL/50:
+			// The limit allows for the way to the nodes, and the drift.
 			check.report(ruleLimit, "%v, %v too late, from %v", h, expired, o.from)
 		}
 		o.adopted.in(0)

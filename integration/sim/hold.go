@@ -32,11 +32,12 @@ type hold struct {
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	onceUntil time.Duration // the end of its WithOnce, by the same clock
 	ended     bool          // its caller is done with it, or its process is gone
-	handsOff  bool          // Handoff is under way, and keeps the keys even after it has ended the handle
-	abandoned bool          // its pool was closed under its work
-	late      bool          // its lateness was reported
-	over      bool          // a check has found that its time was up
-	owesLoss  string        // why the call that ends it must return ErrLost; empty if it need not
+	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the handle.
+	handsOff  bool
+	abandoned bool   // its pool was closed under its work
+	late      bool   // its lateness was reported
+	over      bool   // a check has found that its time was up
+	owesLoss  string // why the call that ends it must return ErrLost; empty if it need not
 }
 
 // clouded returns whether the machine's clocks have stood still since the lock was asked for. Until the pool learns of that, it believes
@@ -70,7 +71,8 @@ func (h *hold) inGrace() bool { return h.Context().Err() != nil && h.ValidUntil(
 // isLost returns whether the pool has reported a loss, or the deadline has passed. It ends no lock whose ctx is alive.
 func (h *hold) isLost() bool {
 	if cause := context.Cause(h.Context()); cause != nil {
-		return errors.Is(cause, redlock.ErrLost) && !h.inGrace() && errors.Is(h.Err(), redlock.ErrLost) // it may be unlocked after a grace
+		// The lock may be unlocked after a grace.
+		return errors.Is(cause, redlock.ErrLost) && !h.inGrace() && errors.Is(h.Err(), redlock.ErrLost)
 	}
 	return !h.ValidUntil().After(time.Now())
 }

@@ -29,20 +29,24 @@ type host struct {
 	back    time.Duration // when its clock was last set back; 0: never
 	idle    time.Duration // when it will have done all work that has arrived so far
 
-	unwell time.Duration // until when a fault of one of its nodes is felt; guarded by the checker's mutex
+	// unwell is until when a fault of one of the host's nodes is felt. It is guarded by the checker's mutex.
+	unwell time.Duration
 }
 
 // process is one server process. Packets to a process that is over are lost. In a cluster, a node also has one for its slot on each host.
 type process struct {
-	lapsed   atomic.Int64                // when it began, or was flushed: it may have forgotten what was there before
-	at       atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
-	marking  atomic.Pointer[[]string]    // the request that has last changed its marker
-	marked   moment                      // it has last got a nonce
-	claimed  moment                      // it has last claimed a seat
-	replaced moment                      // a replica was promoted in its place
-	frozen   gate                        // it alone stands still
+	// lapsed is when the process began, or was flushed: it may have forgotten what was there before.
+	lapsed atomic.Int64
+	// at is its data; a failover gives the node's own server to the promoted replica.
+	at       atomic.Pointer[peer.Server]
+	marking  atomic.Pointer[[]string] // the request that has last changed its marker
+	marked   moment                   // it has last got a nonce
+	claimed  moment                   // it has last claimed a seat
+	replaced moment                   // a replica was promoted in its place
+	frozen   gate                     // it alone stands still
 	over     atomic.Bool
-	conns    []net.Conn // in order of arrival, because they are cut in it: the order of a map differs in each process. Guarded by host.mu
+	// conns are in order of arrival, because they are cut in it: the order of a map differs in each process. They are guarded by host.mu.
+	conns []net.Conn
 }
 
 func newProcess(s *peer.Server, lapsed time.Duration) *process {

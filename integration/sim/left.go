@@ -91,7 +91,8 @@ func (k *checker) isAsking(e entry) bool {
 func (k *checker) excused(n *node, token string) bool {
 	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
 	keptUntil, kept := k.kepts[token]
-	kept = kept && keptUntil+time.Duration(p.c.machine.stood.Load()) > k.w.now() // by its client's clocks
+	// The time counts by its client's clocks.
+	kept = kept && keptUntil+time.Duration(p.c.machine.stood.Load()) > k.w.now()
 	var run protocol.Run
 	m.Do(func() { run = protocol.NewRun(m.Run, m.Promoted) })
 
@@ -100,7 +101,8 @@ func (k *checker) excused(n *node, token string) bool {
 		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
 		k.orphans[suspect{n, token}] || // the node's name led elsewhere
 		n.slot.InCluster() && v.left != nil && v.left != m.Server || // so has a change of master
-		v.endsIn != "" && v.endsIn != run || // a replica or a snapshot may have the expiry from before its minimum hold
+		// A replica or a snapshot may have the expiry from before its minimum hold.
+		v.endsIn != "" && v.endsIn != run ||
 		m.wasSetBack() // the server accepts late requests
 }
 

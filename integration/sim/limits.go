@@ -52,7 +52,8 @@ func (x *nemesis) bare(token string) bool {
 // token would have run out on n. A node that was only just given the key back does not count, because the client does not know of that
 // yet.
 func (x *nemesis) blocked(n *node, key, token string) bool {
-	holding, until := 0, n.votes.said(token).until-x.w.plan.TTL/100 // the lock ends earlier, by the drift allowance
+	// The lock ends earlier, by the drift allowance.
+	holding, until := 0, n.votes.said(token).until-x.w.plan.TTL/100
 	for _, other := range x.w.nodes {
 		if other != n && slices.Contains(other.Tokens(key), token) && other.votes.said(token).until > max(until, x.w.now()) {
 			holding++

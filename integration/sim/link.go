@@ -19,16 +19,17 @@ type link struct {
 	c *client
 	h *host
 
-	there  gate                    // nothing gets through to the node
-	back   gate                    // ... to the client
-	slow   atomic.Int64            // an extra delay
-	lag    atomic.Int64            // an exact extra delay of replies
-	far    atomic.Int64            // an exact extra delay, each way
-	worse  atomic.Int64            // how many of 10 000 packets have an accident
-	echo   atomic.Int64            // every packet arrives again so much later
-	asked  atomic.Int64            // packets under way whose reply has not come back
-	old    atomic.Pointer[process] // new connections lead to this old master, while it goes on
-	astray atomic.Pointer[link]    // new connections take this link instead: the name leads to the wrong server
+	there gate                    // nothing gets through to the node
+	back  gate                    // ... to the client
+	slow  atomic.Int64            // an extra delay
+	lag   atomic.Int64            // an exact extra delay of replies
+	far   atomic.Int64            // an exact extra delay, each way
+	worse atomic.Int64            // how many of 10 000 packets have an accident
+	echo  atomic.Int64            // every packet arrives again so much later
+	asked atomic.Int64            // packets under way whose reply has not come back
+	old   atomic.Pointer[process] // new connections lead to this old master, while it goes on
+	// astray is the link that new connections take instead: the name leads to the wrong server.
+	astray atomic.Pointer[link]
 
 	mu  sync.Mutex // guards rng
 	rng *rand.Rand
@@ -55,8 +56,9 @@ type fate struct {
 	lost        bool          // it never arrives, and the connection breaks
 	mute        bool          // the reply never arrives, and the connection breaks
 	part        bool          // only some of its commands arrive before the connection breaks
-	refusal     string        // the server answers its calls of the lock script with this error, but not those before and behind it
-	again       time.Duration // a copy arrives this much later; 0: none
+	// refusal is the error with which the server answers the packet's calls of the lock script, but not those before and behind it.
+	refusal string
+	again   time.Duration // a copy arrives this much later; 0: none
 }
 
 func (l *link) fate() (f fate) {

@@ -63,7 +63,8 @@ var machineFaults = []fault{
 		})
 		return true
 	}},
-	{"client asleep in a round", 4, func(x *nemesis) bool { // its requests are answered before it has looked at its clocks
+	{"client asleep in a round", 4, func(x *nemesis) bool {
+		// The client's requests are answered before it has looked at its clocks.
 		c := x.client()
 		slow := between(x.rng, x.w.plan.NodeTimeout/8, x.w.plan.NodeTimeout/2)
 		d := between(x.rng, x.w.plan.TTL/3, x.w.plan.TTL)

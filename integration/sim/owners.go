@@ -33,9 +33,11 @@ func (k *checker) ownsWhileAlive(h *hold) time.Duration {
 	switch {
 	case h.works && !h.ended:
 		return h.deadline - now
-	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched: // a minimum hold ends with a loss, which no handle shows
+	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched:
+		// A minimum hold ends with a loss, which no handle shows.
 		return 0
-	case k.w.plan.steady() && !h.limited() && !h.abandoned: // every request succeeds, so it is an owner at this moment, also after Close
+	case k.w.plan.steady() && !h.limited() && !h.abandoned:
+		// Every request succeeds, so it is an owner at this moment, also after Close.
 		return min(time.Nanosecond, h.keepUntil-now)
 	}
 	return min(h.deadline, h.keepUntil) - now
@@ -50,7 +52,8 @@ func (k *checker) holdEnd(h *hold) time.Duration {
 			return 0
 		}
 	}
-	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond // the nodes' clocks measure it
+	// The nodes' clocks measure the minimum hold.
+	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond
 }
 
 // onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it has none.

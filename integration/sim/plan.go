@@ -18,43 +18,53 @@ type plan struct {
 	Workers     int // of each client
 	TTL         time.Duration
 	NodeTimeout time.Duration // of a node that the quorum can spare
-	Impatient   bool          // and of any other: the clients pass WithNodeTimeout, even if that is the default
-	Retry       time.Duration
-	Time        time.Duration // virtual
-	Delay       time.Duration // one way, on average
-	Calm        time.Duration // between faults, on average
-	Failover    time.Duration // for how long an old master may go on; 0: the nodes have no replicas
-	Bounded     bool          // the masters have min-replicas-to-write, so clients can tell an old one, however long it goes on
-	Clocks      time.Duration // by how much the nodes' clocks are wrong, at most
-	Wall        time.Duration // by how much the first client's wall clock is wrong
-	Ahead       bool          // the counters are ahead of the nodes' clocks, which were wrong once
-	Callers     int           // of each client, beside the workers: they come all at once
-	Work        time.Duration // how long a node works on each request
-	Reads       bool          // some calls only read
-	Fair        bool          // all calls are fair
-	Polling     int           // so many clients have WithPolling
-	HandsOver   bool          // some locks are handed over to other clients
-	BestEffort  bool          // the clients have no restart guard
-	Spellings   bool          // each client names and orders the nodes in a way of its own
-	Rate        float64       // how much faster the nodes' clocks run than the clients' clocks: less than the drift factor
+	// Impatient means that NodeTimeout is that of any other node, too: the clients pass WithNodeTimeout, even if that is the default.
+	Impatient bool
+	Retry     time.Duration
+	Time      time.Duration // virtual
+	Delay     time.Duration // one way, on average
+	Calm      time.Duration // between faults, on average
+	Failover  time.Duration // for how long an old master may go on; 0: the nodes have no replicas
+	// Bounded means that the masters have min-replicas-to-write, so clients can tell an old one, however long it goes on.
+	Bounded    bool
+	Clocks     time.Duration // by how much the nodes' clocks are wrong, at most
+	Wall       time.Duration // by how much the first client's wall clock is wrong
+	Ahead      bool          // the counters are ahead of the nodes' clocks, which were wrong once
+	Callers    int           // of each client, beside the workers: they come all at once
+	Work       time.Duration // how long a node works on each request
+	Reads      bool          // some calls only read
+	Fair       bool          // all calls are fair
+	Polling    int           // so many clients have WithPolling
+	HandsOver  bool          // some locks are handed over to other clients
+	BestEffort bool          // the clients have no restart guard
+	Spellings  bool          // each client names and orders the nodes in a way of its own
+	// Rate is how much faster the nodes' clocks run than the clients' clocks: less than the drift factor.
+	Rate float64
 }
 
 // class is a kind of schedule. It says what goes wrong, and what must hold besides the promises that always hold.
 type class string
 
 const (
-	calm      class = "calm"      // nothing but jitter: no lock is lost, and no call fails that has no rival
-	minority  class = "minority"  // as many nodes as may be away suffer every fault: the same must hold
+	// calm has nothing but jitter: no lock is lost, and no call fails that has no rival.
+	calm class = "calm"
+	// In minority, as many nodes as may be away suffer every fault: the same must hold.
+	minority  class = "minority"
 	storm     class = "storm"     // everything, everywhere
 	isolation class = "isolation" // machines freeze, sleep and are cut off; nodes are well
 	clocks    class = "clocks"    // nodes' clocks step and run at wrong rates
 	amnesia   class = "amnesia"   // many nodes forget, at once or one after the other
 	alone     class = "alone"     // the only node fails over, again and again: no lock is lost
-	operator  class = "operator"  // locks are revoked and deleted, pools end, clients have other settings; nodes and machines are well
-	rollout   class = "rollout"   // all nodes restart, one by one or at once, without waiting for votes: no lock is lost
-	paced     class = "paced"     // each node restarts when the previous one votes: no lock is lost, no call fails
-	everyday  class = "everyday"  // short stalls, small clock steps, a dead minority: no lock is lost, calls fail only in a stall
-	busy      class = "busy"      // nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails
+	// In operator, locks are revoked and deleted, pools end, and clients have other settings; nodes and machines are well.
+	operator class = "operator"
+	// In rollout, all nodes restart, one by one or at once, without waiting for votes: no lock is lost.
+	rollout class = "rollout"
+	// In paced, each node restarts when the previous one votes: no lock is lost, no call fails.
+	paced class = "paced"
+	// everyday has short stalls, small clock steps and a dead minority: no lock is lost, calls fail only in a stall.
+	everyday class = "everyday"
+	// In busy, nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails.
+	busy class = "busy"
 )
 
 func newPlan(seed uint64) plan {
@@ -107,7 +117,8 @@ func newPlan(seed uint64) plan {
 		return scenarios[(seed/17*2+seed%17/8)%uint64(len(scenarios))].plan(seed, r)
 	default:
 		p.Reads, p.HandsOver = r.IntN(2) == 0, r.IntN(3) == 0
-		p.Bounded = p.Failover >= 3*time.Second && r.IntN(3) > 0 // no setting of the servers keeps a shorter F
+		// No setting of the servers keeps a shorter F.
+		p.Bounded = p.Failover >= 3*time.Second && r.IntN(3) > 0
 		if r.IntN(4) == 0 || p.Class == clocks && r.IntN(2) == 0 {
 			p.Delay = between(r, p.Delay, p.farthest())
 		}

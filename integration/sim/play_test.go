@@ -23,7 +23,8 @@ func play(t *testing.T, seed uint64, tr *trace) outcome {
 	o := outcome{Seed: seed, Stats: NewStats()}
 	p := newPlan(seed)
 	o.Stats.Classes[p.name()]++
-	cryptotest.SetGlobalRandom(t, seed) // tokens and the names in queues: their order decides now and then
+	// This is for tokens and the names in queues: their order decides now and then.
+	cryptotest.SetGlobalRandom(t, seed)
 	// A collection in the middle would be another source of chance.
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))

@@ -18,12 +18,14 @@ import (
 // claim is a call from its start until it has failed or unlocked. The checker's mutex guards its maps.
 type claim struct {
 	call
-	pool      *pool
-	began     time.Duration
-	wanted    []string          // its resources as the nodes name them: for a semaphore, each permit
-	ours      map[string]bool   // those that another call or lock of the same pool has had meanwhile
-	theirs    map[string]bool   // those on which its client has met another pool, or what counts as such
-	abandoned map[string]string // those on which it has met what its pool has given up, and what that was
+	pool   *pool
+	began  time.Duration
+	wanted []string        // its resources as the nodes name them; of a semaphore, each permit
+	ours   map[string]bool // those that another call or lock of its pool has had meanwhile
+	// theirs are the resources on which its client has met another pool, or what counts as such.
+	theirs map[string]bool
+	// abandoned are those on which it has met what its pool has given up, and what that was.
+	abandoned map[string]string
 }
 
 // claims notes that a call begins. Call over once it has failed or unlocked.

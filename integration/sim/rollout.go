@@ -43,7 +43,8 @@ func (x *nemesis) bounce(nodes ...*node) {
 		n.crash()
 		x.w.check.troubled(n, d)
 	}
-	if x.w.plan.Class == paced { // at the worst moment: the previous node has only just got its vote
+	if x.w.plan.Class == paced {
+		// Call at the worst moment: the previous node has only just got its vote.
 		for _, c := range x.w.clients {
 			x.w.callers.Go(func() { c.hurry("canary"+c.name, 1) })
 		}

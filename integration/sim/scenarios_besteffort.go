@@ -49,7 +49,8 @@ func bestEffort(s *stage) {
 // first lock.
 func forgottenOption(s *stage) {
 	flushAll(s)
-	defer s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {}) // a client that names the guard does turn it on
+	// A client that names the guard does turn it on.
+	defer s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {})
 	service, forgetful := s.uncheckedPool(redlock.WithBestEffort()), s.uncheckedPool(cli.GuardOption(s.plan.TTL, false))
 	defer service.end(0)
 	defer forgetful.end(0)

@@ -20,7 +20,8 @@ func minHold(s *stage) {
 	s.hold(s.holder, k, func(h *hold) {
 		got = h.got
 		s.holder.stay(h, between(s.r, 0, pick(s.r, []time.Duration{0, k.minHold / 2})))
-		if k.runsOnce() && k.minHold > 2*s.plan.TTL && s.r.IntN(2) == 0 { // a crash leaves the keys for a TTL at least
+		if k.runsOnce() && k.minHold > 2*s.plan.TTL && s.r.IntN(2) == 0 {
+			// A crash leaves the keys for a TTL at least.
 			s.holder.kill()
 		}
 	})

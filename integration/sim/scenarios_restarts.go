@@ -235,8 +235,9 @@ func wrongName(s *stage) {
 		repair := n.misname(other, []*link{s.holder.links[n.index], s.rival.links[n.index], s.third.links[n.index]})
 		work()
 		repair()
-		s.nodes[s.plan.Nodes].crash() // within its wait: a second voting server for one name would make two lists
-		if s.r.IntN(2) == 0 {         // its pod has moved
+		// The other server crashes within its wait: a second voting server for one name would make two lists.
+		s.nodes[s.plan.Nodes].crash()
+		if s.r.IntN(2) == 0 { // its pod has moved
 			n.crash()
 			n.start(nothing)
 		}

@@ -65,7 +65,8 @@ func slowZone(s *stage) {
 			}
 		})
 	}
-	zonesWithin(s, s.plan.farthest()/2, 3*fewTimeouts) // every other node is needed, and at a distance each request may wait for a pipeline
+	// Every other node is needed, and at a distance each request may wait for a pipeline.
+	zonesWithin(s, s.plan.farthest()/2, 3*fewTimeouts)
 }
 
 // queue lines up fair readers and writers of old and new processes behind a holder. One has a wrong clock.

@@ -13,7 +13,8 @@ import (
 // loseMinority ends some nodes for good, at most as many as may be away. Each refuses connections, or its machine is silent.
 func (w *world) loseMinority(r *rand.Rand) {
 	p := w.plan
-	if w.cluster != nil || p.Unused > 0 || p.Need > p.Nodes/2+1 || w.deadNodes() > 0 { // see the exemptions in doc.go
+	if w.cluster != nil || p.Unused > 0 || p.Need > p.Nodes/2+1 || w.deadNodes() > 0 {
+		// See the exemptions in doc.go.
 		return
 	}
 	for _, i := range r.Perm(p.Nodes)[:pick(r, []int{0, p.spare(), p.spare(), r.IntN(p.spare() + 1)})] {

@@ -75,7 +75,8 @@ func (s settings) withClusters() []settings {
 // depend on another schedule.
 func TestSimulation(t *testing.T) {
 	if os.Getenv(envTrace) != "" {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a worker, or the schedule would be another
+		// Run as in a worker, or the schedule would be another.
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 		warmUp(t)
 		tr := &trace{scripts: number(envTrace, 1) > 1}
 		o := play(t, number(envSeed, 1), tr)

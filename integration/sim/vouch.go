@@ -21,16 +21,18 @@ type record struct {
 
 // votes are one node's answers for a token.
 type votes struct {
-	until   time.Duration // when the last vote that counts runs out
-	first   time.Duration // when it first voted
-	answer  uint64        // lowest fence that it granted with
-	carries uint64        // highest fence that all counters of its keys had reached while it was there
-	left    *peer.Server  // the last one that has confirmed its release
-	endsIn  protocol.Run  // where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not
+	until  time.Duration // when the last vote that counts runs out
+	first  time.Duration // when it first voted
+	answer uint64        // lowest fence that it granted with
+	// carries is the highest fence that all counters of its keys had reached while it was there.
+	carries uint64
+	left    *peer.Server // the last one that has confirmed its release
+	// endsIn is where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not.
+	endsIn  protocol.Run
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
 	deleted time.Duration // when an operator has deleted its key on all nodes; 0 if none has
-	escaped bool          // its acquire, or a renewal that was under way, has arrived here after that
+	escaped bool          // its acquire, or a renewal that was under way, arrived here after that
 }
 
 func newRecord() record { return record{all: map[string]*votes{}} }
@@ -85,14 +87,16 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 				}
 				v.carries = max(v.carries, lowest)
 				v.escaped = v.escaped || v.deleted > 0 && (fence > 0 || n.w.now()-v.deleted <= p.Delay)
-				v.barred = v.barred || isOld && fence > 0 // the new master does not know that the previous owner gave it back
+				// The new master does not know that the previous owner gave the lock back.
+				v.barred = v.barred || isOld && fence > 0
 			})
 		}
 		s.Asked = func(token string, op protocol.Op) {
 			n, _ := answering()
 			n.votes.change(token, func(v *votes) {
 				switch {
-				case op.Releases(): // a master that has restarted empty confirms it, while its replica still has the key
+				case op.Releases():
+					// A master that has restarted empty confirms the release, while its replica still has the key.
 					v.left = s
 				case op == protocol.Hold:
 					v.endsIn = protocol.NewRun(s.Run, s.Promoted)
@@ -105,7 +109,8 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 			n, _ := answering()
 			n.votes.change(token, func(v *votes) { v.until, v.left, v.back = 0, s, v.back || isOld })
 		}
-		s.Renewed = func(token string, ttl time.Duration) { // a waiting node prolongs its own vote, if that outlives an old master
+		s.Renewed = func(token string, ttl time.Duration) {
+			// A waiting node prolongs its own vote, if that outlives an old master.
 			n, _ := answering()
 			n.votes.change(token, func(v *votes) {
 				if now := n.w.now(); v.until-now > p.Failover {
@@ -166,7 +171,8 @@ func (k *checker) kept() {
 	lower := map[string]int{}
 	for _, n := range k.w.nodes {
 		s := n.voter()
-		if s == nil || k.w.plan.Unused > 0 && n.lacksSeat(s) { // more servers than seats may have a marker that votes
+		if s == nil || k.w.plan.Unused > 0 && n.lacksSeat(s) {
+			// More servers than seats may have a marker that votes.
 			continue
 		}
 		s.Do(func() {
@@ -180,8 +186,10 @@ func (k *checker) kept() {
 	for r, nodes := range lower {
 		switch {
 		case nodes < k.w.plan.Nodes/2+1:
-		case k.w.plan.Class == alone, k.w.plan.Class == rollout: // the node's clock, or the advance of its counters, makes the next fence higher
-		case k.w.plan.gentle() && k.w.deadNodes() == 0: // the last node with the counters may die before another has copied them
+		case k.w.plan.Class == alone, k.w.plan.Class == rollout:
+			// The node's clock, or the advance of its counters, makes the next fence higher.
+		case k.w.plan.gentle() && k.w.deadNodes() == 0:
+			// This holds only without dead nodes: the last node with the counters may die before another has copied them.
 			k.violate(ruleKept, "%q: %d nodes have lower counters than %v", r, nodes, k.last[r])
 		case !k.w.clocksAgree():
 			k.loose = true

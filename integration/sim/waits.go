@@ -21,10 +21,11 @@ type waiting struct {
 	began     time.Duration
 	limit     time.Duration // of the wait; 0: none
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
-	detours   int           // the most calls for several resources that have competed with it since then
-	blur      time.Duration // calls that come so much later may overtake it
-	backoff   time.Duration // how much later than usual it may ask, see longest
-	polls     bool          // the last in its way was a dead owner whose expiry only a poll can show
+	// detours is the most calls for several resources that have competed with it since the time in free.
+	detours int
+	blur    time.Duration // calls that come so much later may overtake it
+	backoff time.Duration // how much later than usual it may ask, see longest
+	polls   bool          // the last in its way was a dead owner whose expiry only a poll shows
 }
 
 func (w *waiting) String() string {
@@ -108,7 +109,8 @@ func (k *checker) patient() {
 			limit += 3 * k.w.plan.pollPause() // it may split the vote twice
 		}
 		switch {
-		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit: // then it asks as TryLock does
+		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit:
+			// Once its limit is over, the call asks as TryLock does.
 			w.free = 0
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)

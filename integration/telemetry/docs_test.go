@@ -72,7 +72,8 @@ func exportedNames(t *testing.T) []string {
 func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
 	t.Parallel()
 	exported := exportedNames(t)
-	known := append([]string{"redlock_node", "redlock_class", "redlock_outcome"}, exported...) // these three are labels
+	// The three names here are labels.
+	known := append([]string{"redlock_node", "redlock_class", "redlock_outcome"}, exported...)
 	for _, name := range exported {
 		known = append(known, ofHistogram.ReplaceAllString(name, ""))
 	}

@@ -173,7 +173,8 @@ func addHealthy(t *testing.T, m *monitoring) {
 		in := m.add("healthy", byURLs(urls...))
 		for caller := range 24 {
 			resource := fmt.Sprint("account:", caller)
-			every(t, 0, func(ctx context.Context) { // all zones ask at the same instant, as for a job
+			every(t, 0, func(ctx context.Context) {
+				// All zones ask at the same instant, as for a job.
 				const period = 480 * time.Millisecond
 				phase := time.Duration(caller) * period / 24
 				time.Sleep(time.Until(time.Now().Add(-phase).Truncate(period).Add(period + phase)))

@@ -57,7 +57,8 @@ func TestAPoolsConnectionsAddNoSeriesToTheMetricsOfGoRedis(t *testing.T) {
 		require.NoError(t, err)
 		defer pool.Close()
 		require.NoError(t, pool.Do(t.Context(), "a", func(ctx context.Context) error {
-			_, err := pool.Lock(t.Context(), "a", redlock.WithMaxWait(time.Minute)) // it subscribes, and the pool looks each node up
+			// This call subscribes, and the pool looks each node up.
+			_, err := pool.Lock(t.Context(), "a", redlock.WithMaxWait(time.Minute))
 			require.ErrorIs(t, err, redlock.ErrHeld)
 			nodes[0].Cut()
 			_, err = pool.Inspect(ctx, "a")

@@ -19,7 +19,8 @@ func TestRedisotelSeesYourCommandsButNotThoseOfLocks(t *testing.T) {
 	for _, c := range clients {
 		require.NoError(t, redisotel.InstrumentTracing(c, redisotel.WithTracerProvider(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))))
 	}
-	pool, err := redlock.New(clients, redlock.WithNodeTimeout(5*time.Second)) // so that a busy machine does not matter
+	// The node timeout is long, so that a busy machine does not matter.
+	pool, err := redlock.New(clients, redlock.WithNodeTimeout(5*time.Second))
 	require.NoError(t, err)
 	require.NoError(t, pool.Do(bg, "a", func(context.Context) error { return nil }))
 	require.NoError(t, pool.Close())

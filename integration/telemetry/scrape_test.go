@@ -147,9 +147,10 @@ scrape_configs: [{job_name: payments, metrics_path: /, static_configs: [{targets
 
 	// 1. What it scraped is true.
 	for expr, want := range map[string]map[string]string{
-		`sum(redlock_held{job="payments"} > bool 0)`:                           {"map[]": "1"},
-		`sum(redlock_node_votes)`:                                              {"map[]": "2"}, // the third is stopped
-		`count(redlock_node_votes)`:                                            {"map[]": "3"},
+		`sum(redlock_held{job="payments"} > bool 0)`: {"map[]": "1"},
+		// The third node is stopped, so two vote.
+		`sum(redlock_node_votes)`:   {"map[]": "2"},
+		`count(redlock_node_votes)`: {"map[]": "3"},
 		`count by (outcome) (redlock_acquire_duration_seconds_count > 5)`:      {"map[outcome:acquired]": "1", "map[outcome:held]": "1"},
 		`count by (redlock_outcome) (redlock_hold_duration_seconds_count > 5)`: {"map[redlock_outcome:released]": "1"},
 	} {

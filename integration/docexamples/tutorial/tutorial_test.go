@@ -98,7 +98,8 @@ func run(t *testing.T, dir, script string, env ...string) string {
 	bin := filepath.Join(dir, "bin")
 	shell.Env = append(append(shell.Environ(), env...), "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"))
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	shell.WaitDelay = 20 * time.Second // a server that still runs keeps stderr open, and so fails Wait
+	// A server that still runs keeps stderr open, and so fails Wait.
+	shell.WaitDelay = 20 * time.Second
 	require.NoError(t, shell.Start())
 	err := shell.Wait()
 	if err != nil {

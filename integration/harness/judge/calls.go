@@ -29,8 +29,9 @@ type call struct {
 	outcome         outcome
 	text            string // its error
 
-	over      time.Duration // when it gave up, or when its lock had ended; never if the history does not say
-	abandoned bool          // its lock ended without an Unlock, so its keys have to expire
+	// over is when the call gave up, or when its lock had ended; never if the history does not say.
+	over      time.Duration
+	abandoned bool // its lock ended without an Unlock, so its keys have to expire
 }
 
 // pool is one life of a client, whose name a successor may take after ClientEnded.

@@ -27,10 +27,11 @@ type trouble struct {
 	healed           time.Duration // like to, but without the time to recover
 	inPlace, healing time.Duration // from when until when it surely had its effect
 	client, node     string        // "" is any
-	late             time.Duration // for a process: how long it did not run within this time; 0: all the time
-	measured         bool          // it is a delay that a process has measured, and no fault
-	effect           Effect
-	text             string
+	// late is, for a process, how long it did not run within this time; 0: all the time.
+	late     time.Duration
+	measured bool // it is a delay that a process has measured, and no fault
+	effect   Effect
+	text     string
 }
 
 // lastChange returns when the fault was healed or, if it never was, when it was in place.

@@ -37,7 +37,8 @@ type Notes struct {
 	NodeTimeout        time.Duration // how long a round waits for a node that the quorum can spare
 	NeededTimeout      time.Duration // the same for one that it needs
 	Recovery           time.Duration // the longest time for which a healed node may have no vote
-	Slack              time.Duration // how late a loss may be reported, beyond the delay that its process measured
+	// Slack is how late a loss may be reported, beyond the delay that its process measured.
+	Slack time.Duration
 
 	Foreign   bool             // the locks are another library's, without fencing tokens
 	InProcess []string         // the clients that ran in the harness's process
@@ -62,15 +63,21 @@ type Effect uint
 
 // The effects of faults.
 const (
-	TakesNode     Effect = 1 << iota // the node is unreachable or has no vote, until it has recovered
-	TakesMajority                    // so are most nodes, for some client: locks may be lost, and none may be available
-	Silences                         // a majority does not answer, so a lock that is held for a TTL meanwhile must be lost
-	ForgetsUnseen                    // the node may lose keys before it loses its vote, which is safe only while all others are healthy
-	Revives                          // deleted keys may come back, or keys may live longer
-	FailsOver                        // a replica is promoted
-	Pauses                           // the process stands still, all or most of the time, which may cost it its locks
-	DeletesKeys                      // held locks are deleted on the servers
-	AnswersLate                      // with TakesNode: the node only stalls, and then answers every request
+	// TakesNode means that the node is unreachable or has no vote, until it has recovered.
+	TakesNode Effect = 1 << iota
+	// TakesMajority means the same of most nodes, for some client: locks may be lost, and none may be available.
+	TakesMajority
+	// Silences means that a majority does not answer, so a lock that is held for a TTL meanwhile must be lost.
+	Silences
+	// ForgetsUnseen means that the node may lose keys before it loses its vote, which is safe only while all others are healthy.
+	ForgetsUnseen
+	Revives   // deleted keys may come back, or keys may live longer
+	FailsOver // a replica is promoted
+	// Pauses means that the process stands still, all or most of the time, which may cost it its locks.
+	Pauses
+	DeletesKeys // held locks are deleted on the servers
+	// AnswersLate, with TakesNode, means that the node only stalls, and then answers every request.
+	AnswersLate
 )
 
 // Has returns whether e includes one of the given effects.

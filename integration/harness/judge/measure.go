@@ -19,7 +19,8 @@ type Summary struct {
 	TTL      time.Duration `json:"ttl"`
 	Checks   []Verdict     `json:"checks"`
 
-	Faults  int            `json:"faults"` // steps of the plan that were done; each counts once, however many nodes it affected
+	// Faults counts the steps of the plan that were done; each counts once, however many nodes it affected.
+	Faults  int            `json:"faults"`
 	Kinds   map[string]int `json:"kinds"`
 	Costly  int            `json:"costly"`  // faults that took a majority
 	NotDone []string       `json:"notDone"` // faults that could not be caused, and why
@@ -49,21 +50,26 @@ type Summary struct {
 	LostUpdates int           `json:"lostUpdates"`
 	Left        int           `json:"left"`
 
-	Agreed      int           `json:"agreed"`      // ends that were agreed upon: of leases and of the longest hold
-	Losses      int           `json:"losses"`      // all others
-	ToldEarly   int           `json:"toldEarly"`   // of all: by the deadline
-	ToldLate    int           `json:"toldLate"`    // after it
-	ByStalls    int           `json:"byStalls"`    // losses that only a stall of the process explains
-	AtUnlock    int           `json:"atUnlock"`    // further losses, which only Unlock reported
-	MedianLate  time.Duration `json:"medianLate"`  // after the deadline, by processes that did not stand still at that time
-	P99Late     time.Duration `json:"p99Late"`     // 99 % were no later
-	MaxLate     time.Duration `json:"maxLate"`     // the worst, by a process that did not stand still at that time
-	MaxLateAny  time.Duration `json:"maxLateAny"`  // the worst, whatever stood still
-	MaxDelay    time.Duration `json:"maxDelay"`    // of a process's timers, frozen and starved ones included
+	// Agreed counts the ends that were agreed upon: of leases and of the longest hold.
+	Agreed    int `json:"agreed"`
+	Losses    int `json:"losses"`    // all others
+	ToldEarly int `json:"toldEarly"` // of all: by the deadline
+	ToldLate  int `json:"toldLate"`  // after it
+	ByStalls  int `json:"byStalls"`  // losses that only a process's stall explains
+	AtUnlock  int `json:"atUnlock"`  // further losses, which only Unlock reported
+	// MedianLate is the median time after the deadline, by processes that did not stand still at that time.
+	MedianLate time.Duration `json:"medianLate"`
+	P99Late    time.Duration `json:"p99Late"` // 99 % were no later
+	// MaxLate is the worst, by a process that did not stand still at that time.
+	MaxLate    time.Duration `json:"maxLate"`
+	MaxLateAny time.Duration `json:"maxLateAny"` // the worst, whatever stood still
+	// MaxDelay is the longest delay of a process's timers, frozen and starved ones included.
+	MaxDelay    time.Duration `json:"maxDelay"`
 	MedianDelay time.Duration `json:"medianDelay"` // of the worst of each second
 	P99Delay    time.Duration `json:"p99Delay"`
 
-	Away        time.Duration `json:"away"`        // gaps of more than a second in which no client got its probe, together
+	// Away is the sum of the gaps of more than a second in which no client got its probe.
+	Away        time.Duration `json:"away"`
 	LongestAway time.Duration `json:"longestAway"` // the longest of them
 }
 
@@ -71,11 +77,13 @@ type Summary struct {
 type held struct {
 	client, hold string
 	resources    []string
-	from, until  time.Duration // until: when it first ended in any way, but no earlier than it was last seen valid
-	ended        bool          // given back, told lost, or its process gone
+	// until is when the hold first ended in any way, but no earlier than it was last seen valid.
+	from, until time.Duration
+	ended       bool // given back, told lost, or its process gone
 
 	reads bool
-	last  time.Duration // the last moment at which the holder is known to have lived without having given the lock back
+	// last is the last moment at which the holder is known to have lived without having given the lock back.
+	last time.Duration
 }
 
 // ProbePrefix begins the names of resources for which nobody contends. The gaps between their locks measure availability.
@@ -281,7 +289,8 @@ func holdsOf(records []redlocktest.Record) (all []*held) {
 // overlaps counts the holds that began while another holder still believed in its lock on the same resource. It also
 // sums up how long both did.
 func (s *Summary) overlaps(holds []*held) {
-	last, lastWriter := map[string]*held{}, map[string]*held{} // by resource: the one that lasts longest
+	// These have, by resource, the hold that lasts longest.
+	last, lastWriter := map[string]*held{}, map[string]*held{}
 	for _, h := range holds {
 		if h.until <= h.from {
 			continue // it had expired before the caller got it

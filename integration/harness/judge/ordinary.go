@@ -71,7 +71,8 @@ func (e *Evidence) needlessWaits() (first []redlocktest.Record) {
 			continue
 		}
 		failedOver := func(t trouble) bool {
-			return t.effect.Has(FailsOver) && t.node == rec.Node && t.from <= rec.At && rec.At <= t.to+e.Recovery // two waits
+			// This allows for two waits.
+			return t.effect.Has(FailsOver) && t.node == rec.Node && t.from <= rec.At && rec.At <= t.to+e.Recovery
 		}
 		if !slices.ContainsFunc(troubles, failedOver) {
 			first, told[rec.Node] = append(first, rec), true

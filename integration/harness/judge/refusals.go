@@ -89,7 +89,8 @@ func (e *Evidence) inTheWayUntil(o *call, of pool, troubles []trouble) time.Dura
 		if t.from > o.over+undo {
 			break
 		}
-		if t.healed >= o.began { // its release may be lost, and its request may be executed as late as the healing
+		if t.healed >= o.began {
+			// The call's release may be lost, and its request may be executed as late as the healing.
 			gone = max(gone, o.over+e.TTL, t.lastChange()+e.TTL)
 		}
 	}

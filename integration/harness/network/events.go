@@ -15,7 +15,7 @@ type Event struct {
 	play   func(*testing.T, *site) [2]Cost
 	needs  func(Setup) bool // nil: any will do
 	random bool             // chance decides which pools it hits
-	outage bool             // it leaves pools without a majority for longer than either library waits
+	outage bool             // it leaves pools with no majority for longer than either library waits
 }
 
 // Fits returns whether the event can happen to a set-up.

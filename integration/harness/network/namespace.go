@@ -78,10 +78,12 @@ func inNamespace(t *testing.T, play func() Result) (r Result) {
 // runIsolated runs a command with a network and mounts of its own, and returns its output. These
 // namespaces have no name, so they end with their last process, however the test ends.
 func runIsolated(cmd *exec.Cmd) ([]byte, error) {
-	runtime.LockOSThread() // the kernel takes the end of the thread that forked for the parent's death
+	// The kernel takes the end of the thread that forked for the parent's death.
+	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, // Go also makes all mounts private
+		// Go also makes all mounts private.
+		Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
 		Pdeathsig:    syscall.SIGKILL,
 	}
 	return cmd.CombinedOutput()

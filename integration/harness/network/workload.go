@@ -88,7 +88,8 @@ func (w *workload) start(lasts time.Duration) {
 		w.count(&w.cost.Running[n%pools], w.running[n%pools].lockFree(time.Now()))
 	})
 	every(w.crowd.newPoolEvery, func(n int) {
-		opening := time.Now() // part of the call, because go-redis looks a name up as it makes a client
+		// Opening is part of the call, because go-redis looks a name up as it makes a client.
+		opening := time.Now()
 		if p, err := w.open(pools + n); assert.NoError(w.t, err) {
 			w.count(&w.cost.New[n], p.lockFree(opening))
 			_ = p.close() // keys that it cannot release expire

@@ -26,7 +26,8 @@ func BuildWithoutFence(root, dir string) (string, error) {
 		return "", err
 	}
 	replace := map[string]string{}
-	files, _ := filepath.Glob(filepath.Join(root, "fencesql/*.go")) // if one is missed, the build fails
+	// If a file is missed, the build fails.
+	files, _ := filepath.Glob(filepath.Join(root, "fencesql/*.go"))
 	for _, file := range files {
 		replace[file] = ""
 	}

@@ -22,7 +22,8 @@ import (
 
 const (
 	customers = 200
-	patience  = 3 * time.Second // for one request; without it, all clients could end up waiting for a paused process
+	// patience is for one request. Without it, all clients could end up waiting for a paused process.
+	patience = 3 * time.Second
 
 	// Balances are small, so that many transfers are refused, and a stale read soon overdraws an account.
 	opening    = 100

@@ -38,7 +38,8 @@ type Assignment struct {
 	RedsyncTimeout       time.Duration // redsync's node timeout
 
 	Workers, Resources int
-	Held               int // if positive, the client is a service: it keeps so many locks, and none of its calls should fail
+	// Held, if positive, makes the client a service: it keeps so many locks, and none of its calls should fail.
+	Held int
 }
 
 // Command returns a command that starts this program again, as a client. The program must call Main.

@@ -33,7 +33,8 @@ func TestReleaseSaysForHowLongTheLockIsStillKept(t *testing.T) {
 	c, on := clitest.OnConsole(t)
 	r := clitest.Launch(t, ns, []string{"release", "k", "--id", token.ID(value)}, on)
 	c.Shows("Take the lock away from host-7? [y/N]")
-	clitest.SetAll(ns, "lock:k", value, 10*time.Minute) // its holder renews it while the operator thinks
+	// The lock's holder renews it while the operator thinks.
+	clitest.SetAll(ns, "lock:k", value, 10*time.Minute)
 	c.Types("y\n")
 	r.RequireExit(cli.ExitOK)
 	c.Shows("free in at most 9m5")

@@ -100,7 +100,8 @@ func TestDoctorSaysWhichWayAClockIsWrong(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).StepClock(-10 * time.Second)
 	out, _ := look(t, ns, nil, cli.ExitOK, "doctor")
-	require.Regexp(t, `its clock is (9|10)(\.\d)?s behind most nodes' clocks`, out) // a reading is as exact as its round trip
+	// A reading is as exact as its round trip.
+	require.Regexp(t, `its clock is (9|10)(\.\d)?s behind most nodes' clocks`, out)
 }
 
 func TestANodeThatFailsUnderTheDoctorDoesNotVote(t *testing.T) {

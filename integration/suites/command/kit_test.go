@@ -22,7 +22,8 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asChild {
 		os.Exit(childMain(os.Args[2:]))
 	}
-	clitest.Main(m, run.CommandsWith(redlock.WithNodeTimeout(time.Second)), admin.Commands, drill.Commands) // so no TTL is below 4 s
+	// With this node timeout, no TTL is below 4 s.
+	clitest.Main(m, run.CommandsWith(redlock.WithNodeTimeout(time.Second)), admin.Commands, drill.Commands)
 }
 
 // underLock builds the arguments of run for a child of this binary.

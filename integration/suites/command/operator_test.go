@@ -54,7 +54,8 @@ func TestAStuckLockIsFoundAndTakenAway(t *testing.T) {
 	// 2. Nothing changes by mistake.
 	_, errs := look(t, ns, l, cli.ExitIncomplete, "release", "account:42", "--id", "00000000", "--yes")
 	require.Contains(t, errs, "no holder has the ID 00000000")
-	_, errs = look(t, ns, l, cli.ExitUsage, "release", "account:42", "--id", entry.ID) // there is no terminal
+	// There is no terminal.
+	_, errs = look(t, ns, l, cli.ExitUsage, "release", "account:42", "--id", entry.ID)
 	require.Contains(t, errs, "--yes")
 	require.NoError(t, l.Extend(context.Background()))
 
@@ -113,8 +114,10 @@ func TestALockThatIsRevokedOnTooFewNodesIsStillHeld(t *testing.T) {
 	value := token.New(time.Now(), "host-7")
 	ns.Node(0).Set("lock:k", strings.Repeat("!", 14)+token.ID(value)+value[22:], time.Minute)
 	ns.Node(1).Set("lock:k", value, time.Minute)
-	ns.Node(2).Stop()                                                                  // its holder may still reach it
-	out, _ := look(t, ns, nil, cli.ExitUsage, "release", "k", "--id", token.ID(value)) // it must ask
+	// The lock's holder may still reach this node.
+	ns.Node(2).Stop()
+	// The command must ask.
+	out, _ := look(t, ns, nil, cli.ExitUsage, "release", "k", "--id", token.ID(value))
 	require.Contains(t, out, "k is held by host-7")
 }
 

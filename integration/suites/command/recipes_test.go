@@ -119,7 +119,8 @@ func TestTheRecipeForCronIsSilentOnFewNodes(t *testing.T) {
 		s := newSite(t, "billing", "")
 		s.ns = redlocktest.Start(t, nodes)
 		for _, host := range []string{"runs the job", "skips it"} {
-			r := s.host(strings.Replace(cronLine(t), " run ", " run --node-timeout 7s ", 1)) // for a busy machine
+			// The node timeout is for a busy machine.
+			r := s.host(strings.Replace(cronLine(t), " run ", " run --node-timeout 7s ", 1))
 			r.RequireExit(0)
 			require.Empty(t, r.Stdout.String()+r.Stderr.String(), "on %d nodes, the host that %s", nodes, host)
 		}
@@ -228,7 +229,8 @@ func TestTheRecipeForALeaderSurvivesItsHost(t *testing.T) {
 
 func TestTheRecipeForTerraformAppliesOneAtATime(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "terraform", `[ "$1" = apply ] && mkdir busy && sleep 0.2 && rmdir busy && echo applied >> log`) // mkdir fails if it is there
+	// mkdir fails if the directory is there.
+	s := newSite(t, "terraform", `[ "$1" = apply ] && mkdir busy && sleep 0.2 && rmdir busy && echo applied >> log`)
 	var people []*clitest.Process
 	for range 4 {
 		people = append(people, s.host(recipe(t, "Terraform", "sh")))

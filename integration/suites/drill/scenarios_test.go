@@ -30,7 +30,8 @@ func TestEveryScenarioKeepsItsPromises(t *testing.T) {
 			if !slices.Contains([]string{"restart", "failover", "paused-holder"}, name) {
 				skipIfShort(t)
 			}
-			if name != "contend" { // its embedded nodes take a whole processor under the race detector
+			// The embedded nodes of contend take a whole processor under the race detector.
+			if name != "contend" {
 				t.Parallel()
 			}
 			testScenario(t, name)

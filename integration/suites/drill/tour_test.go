@@ -104,7 +104,8 @@ func TestADrillThatCannotLockFails(t *testing.T) {
 
 func TestAnInterruptedTourPrintsNoCleanUpAndNoSummary(t *testing.T) {
 	skipIfShort(t)
-	stdout, err := os.Create(filepath.Join(t.TempDir(), "stdout")) // unlike a buffer, it can be read while the drill writes
+	// Unlike a buffer, a file can be read while the drill writes.
+	stdout, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
 	require.NoError(t, err)
 	defer stdout.Close()
 	printed := func() string {

@@ -145,7 +145,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		i := faults % r.Len()
 		l := MustLock(t, p, redlock.WithRetry(time.Millisecond, 4*time.Millisecond))
 		require.NoError(t, enter(list.Client(), "test", l))
-		require.NoError(t, l.Extend(bg)) // some answered late or with a lower fence: this raises them
+		// Some nodes answered late or with a lower fence: this raises them.
+		require.NoError(t, l.Extend(bg))
 		r.AwaitOwners(l, r.Len())
 		for k := range r.Len() {
 			Until(t, "its fence is on all of them", func() bool { return counter(r, k) >= l.Fence() })
@@ -179,7 +180,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 			t.Fatal("a holder does not end")
 		}
 	}
-	r.Gone() // before the holders are killed: they may still owe a release to the server that has restarted last
+	// This comes before the holders are killed: they may still owe a release to the server that has restarted last.
+	r.Gone()
 
 	entries := list.Client().LRange(bg, register, 0, -1).Val()
 	handovers := requireRising(t, entries, ahead)

@@ -27,7 +27,7 @@ const (
 	holderEnv        = "REDLOCK_TEST_HOLDER" // the URLs, separated by spaces
 	holderTTLEnv     = "REDLOCK_TEST_HOLDER_TTL"
 	holderGuardEnv   = "REDLOCK_TEST_HOLDER_GUARD"   // the default if it is not set
-	holderTimeoutEnv = "REDLOCK_TEST_HOLDER_TIMEOUT" // the longest that the TTL allows if it is not set
+	holderTimeoutEnv = "REDLOCK_TEST_HOLDER_TIMEOUT" // if not set, the longest that the TTL allows
 )
 
 // accuracy is the largest error of what Deadline returns.
@@ -51,10 +51,11 @@ type report struct {
 	Wrote bool   // the store took the last write
 	Stale bool   // the store refused it because of its fence
 
-	Calls   int           // of Valid so far
-	Wrong   time.Duration // the longest time after the deadline at which Valid was still true
-	Frozen  time.Duration // the longest time between two calls of Valid
-	Revived bool          // Valid was true after such a gap longer than the TTL, or after it had been false
+	Calls  int           // of Valid so far
+	Wrong  time.Duration // the longest time after the deadline at which Valid was still true
+	Frozen time.Duration // the longest time between two calls of Valid
+	// Revived means that Valid was true after such a gap longer than the TTL, or after it had been false.
+	Revived bool
 	Freed   time.Time     // when the release began
 	Told    bool          // the loss of another lock was reported; nobody calls Valid on that one
 	Late    time.Duration // how long after its deadline that was

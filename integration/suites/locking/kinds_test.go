@@ -90,7 +90,8 @@ func TestOneOfSeveralAdoptersGetsTheLockEachTime(t *testing.T) {
 // If nobody else wants the resource, the ability to wait costs nearly nothing.
 func TestLockAllocatesHardlyMoreThanTryLock(t *testing.T) {
 	r := NewRig(t, Slow, Processes)
-	p := r.WarmPoolOf(r.URLs()[:1]) // with several nodes, some may not be asked before there is a quorum
+	// With several nodes, some may not be asked before there is a quorum.
+	p := r.WarmPoolOf(r.URLs()[:1])
 	cost := func(lock func() (*redlock.Lock, error)) float64 {
 		return testing.AllocsPerRun(500, func() {
 			l, err := lock()

@@ -31,7 +31,8 @@ func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 
 	ratio := float64(slow) / float64(healthy)
 	t.Logf("p99 of Lock + Unlock: %v healthy, %v with two slow nodes: %.2f x; goroutines: %d, %d",
 		healthy, slow, ratio, calm, busy)
-	require.LessOrEqual(t, busy, calm+30, "a slow node holds no goroutines") // each new connection has some in its proxy
+	// Each new connection has some goroutines in its proxy.
+	require.LessOrEqual(t, busy, calm+30, "a slow node holds no goroutines")
 	assert.LessOrEqual(timing.Sensitive(t), ratio, 3.0, "the callers are slowed")
 }
 
@@ -86,14 +87,16 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 	// One URL uses TLS, but its server does not. One pool needs every node, so that its error names each of them.
 	urls = append(urls, "rediss://"+r.Server(3).Addr())
 	urls = slices.Delete(urls, 3, 4)
-	p := r.PoolOf(urls, redlock.WithQuorum(redlock.All), redlock.WithKeyPrefix("")) // a keyspace of its own
+	// The pool has a keyspace of its own.
+	p := r.PoolOf(urls, redlock.WithQuorum(redlock.All), redlock.WithKeyPrefix(""))
 	want := map[int]string{3: "connection refused", 4: "WRONGPASS", 5: "no-such-host..invalid", 6: "tls"}
 	require.NotContains(t, RequireNoQuorum(t, p, "a").Error(), secret)
 	Eventually(t, "each node has its reason", func() error {
 		for i, word := range want {
 			down := p.Stats().Nodes[i].Down
 			require.NotContains(t, down, secret)
-			if !strings.Contains(down, word) && !(i >= 5 && strings.Contains(down, "connecti")) { // a resolver or server may be slower
+			// A resolver or server may be slower.
+			if !strings.Contains(down, word) && !(i >= 5 && strings.Contains(down, "connecti")) {
 				return fmt.Errorf("node %d says %q", i, down)
 			}
 		}
@@ -109,7 +112,8 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 	w := StartWaiter(t, p)
 	Until(t, "it has tried some times", func() bool { return p.Stats().NoQuorum > 3 })
 	r.Each(All, (*servers.Server).Restart)
-	w.Gets(time.Now(), NodeTimeout+Guard+Guard/100+200*time.Millisecond+Slack) // a probe, the guard with its drift, and a pause
+	// The time is for a probe, the guard with its drift, and a pause.
+	w.Gets(time.Now(), NodeTimeout+Guard+Guard/100+200*time.Millisecond+Slack)
 }
 
 // percentile returns the given percentile of ds; p is from 0 to 1. It sorts ds.

@@ -35,7 +35,8 @@ func inTurn(t *testing.T, pools ...*redlock.Pool) time.Duration {
 			}
 		}()
 		Until(t, "it waits", func() bool { return p.Stats().Waiting > before })
-		<-time.After(50 * time.Millisecond) // by how much processes may read the nodes' clocks differently
+		// Processes may read the nodes' clocks differently by this much.
+		<-time.After(50 * time.Millisecond)
 	}
 	began := time.Now()
 	Succeeds(t, l.Unlock(bg))

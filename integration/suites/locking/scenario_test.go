@@ -67,7 +67,8 @@ func (s realServers) Delete(key string, servers ...int)             { s.Do(serve
 func (s realServers) Within(d time.Duration, what string, f func()) { Within(s.t, d, what, f) }
 
 func (s realServers) HungPool() *redlock.Pool {
-	p := s.PoolOn(s.NewClients(func(int) redis.Options { return redis.Options{} })) // go-redis's defaults: no ctx deadline ends a read
+	// With go-redis's defaults, no ctx deadline ends a read.
+	p := s.PoolOn(s.NewClients(func(int) redis.Options { return redis.Options{} }))
 	Warm(s.t, p)
 	s.Freeze(Majority...)
 	return p

@@ -65,7 +65,8 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 	call := tapes[0].of(l.Token())[0]
 	require.True(t, creates(call))
 	Eventually(t, "its last second is over", func() error {
-		return Is(r.Server(0).Client().Time(bg).Val().Unix() > lastSecond(call)+1) // whatever the clocks differ
+		// The second is then over however the clocks differ.
+		return Is(r.Server(0).Client().Time(bg).Val().Unix() > lastSecond(call)+1)
 	})
 	for _, reply := range replay(l.Token(), true) {
 		require.Equal(t, int64(-1), reply)

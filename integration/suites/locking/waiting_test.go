@@ -98,7 +98,8 @@ func TestWaitingOutlivesACutSubscription(t *testing.T) {
 }
 
 func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
-	t.Setenv(holderTimeoutEnv, NodeTimeout.String()) // it decides how long a frozen waiter keeps its turn
+	// The node timeout decides how long a frozen waiter keeps its turn.
+	t.Setenv(holderTimeoutEnv, NodeTimeout.String())
 	for how, gone := range map[string]struct {
 		end   func(h *process)
 		bound time.Duration

@@ -95,7 +95,8 @@ func TestEachRightIsNeeded(t *testing.T) {
 			if right == LeastKeys {
 				r.Do(All, "ACL", "SETUSER", "redlock", "resetkeys", "~other:*")
 			}
-			p := r.Open(urls, redlock.WithTTL(time.Second/2), redlock.WithRestartGuard(time.Second/2)) // it has to write the markers
+			// The pool has to write the markers.
+			p := r.Open(urls, redlock.WithTTL(time.Second/2), redlock.WithRestartGuard(time.Second/2))
 			if right == "" {
 				Until(t, "nothing is refused", func() bool { return len(complaint(t, p)) == 0 })
 				return
@@ -200,7 +201,8 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 	var l *redlock.Lock
 	for _, step := range []func() error{
-		func() (err error) { l, err = p.TryLock(bg, rand.Text()); return err }, // without +del an earlier try leaves its keys
+		// Without +del an earlier try leaves its keys.
+		func() (err error) { l, err = p.TryLock(bg, rand.Text()); return err },
 		func() error { return l.Extend(bg) },
 		func() error { // another's key
 			_, err := p.TryLock(bg, l.Resources()[0])

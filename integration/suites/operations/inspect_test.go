@@ -29,7 +29,8 @@ func TestAnOperatorSeesWhoHoldsWhatAndWhoWaits(t *testing.T) {
 	for _, name := range []string{"a", "prices"} {
 		waiters.Go(func() { _, _ = b.Lock(ctx, name) })
 	}
-	operator := r.Pool(redlock.WithRestartGuard(time.Hour)) // with these settings it never gets a lock
+	// With these settings the operator never gets a lock.
+	operator := r.Pool(redlock.WithRestartGuard(time.Hour))
 	var h *redlock.Holding
 	Eventually(t, "b waits", func() error {
 		h, err = operator.Inspect(bg, "a")
@@ -94,7 +95,8 @@ func TestAllMarksOfARevokedLockLastAsLongAsTheLongest(t *testing.T) {
 	p := r.Pool()
 	value := token.New(time.Now(), "me")
 	clients := r.Clients()
-	for i := 1; i < r.Len(); i++ { // the first node lacks the lock, and the others got their last renewals at different times
+	// The first node lacks the lock, and the others got their last renewals at different times.
+	for i := 1; i < r.Len(); i++ {
 		require.NoError(t, clients[i].Set(bg, "lock:a", value, time.Duration(i)*10*time.Second).Err())
 	}
 	revoke := func(clients []*redis.Client) (int, time.Duration) {
@@ -139,7 +141,8 @@ func TestALockCanBeRevokedOnAFullServer(t *testing.T) {
 
 func TestAHolderIsNotToldThatItWasRevokedWhenAnotherWas(t *testing.T) {
 	r := NewRig(t)
-	r.Do(All[:2], "SET", "lock:a", strings.Repeat("!", 22)+" 1797564678123 host-a", "EX", 60) // too few nodes to keep the next holder out
+	// These are too few nodes to keep the next holder out.
+	r.Do(All[:2], "SET", "lock:a", strings.Repeat("!", 22)+" 1797564678123 host-a", "EX", 60)
 	l := MustLock(t, r.Pool())
 	require.NoError(t, r.Server(2).Client().Set(bg, "lock:a", "another's", time.Minute).Err())
 	scenario.RequireLost(t, l.Extend(bg), redlock.LossTaken)

@@ -71,7 +71,8 @@ func TestEverythingWorksOverTLS(t *testing.T) {
 			Succeeds(t, l.Unlock(bg))
 			l, err := rival.TryLock(bg, "a", redlock.WithTTL(3*time.Second))
 			Succeeds(t, err)
-			r.AwaitOwners(l, 5) // a release on a new connection may come behind it, and it is topped up
+			// A release on a new connection may come behind the lock, and the lock is topped up.
+			r.AwaitOwners(l, 5)
 
 			// 3. Renew, lose, and take again.
 			AwaitRenewals(t, rival, 2)

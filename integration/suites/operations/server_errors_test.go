@@ -34,8 +34,10 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 	rows["WRONGTYPE of our hash"] = foreignState
 	rows["NOPERM of hset"] = denial(deniedInAScript, "-hset", "+@all")
 	rows["NOPERM of info"] = denial("", "-info", "+@all")
-	rows["NOPERM of time"] = denial("", "-time", "+@all")                                                                               // without a guard, the script needs no TIME
-	rows["READONLY"] = trouble{"READONLY|it is a slave, not a master|it takes no writes", rows["READONLY"].begin, rows["READONLY"].end} // INFO tells too
+	// Without a guard, the script needs no TIME.
+	rows["NOPERM of time"] = denial("", "-time", "+@all")
+	// INFO tells too.
+	rows["READONLY"] = trouble{"READONLY|it is a slave, not a master|it takes no writes", rows["READONLY"].begin, rows["READONLY"].end}
 	for name, trouble := range rows {
 		t.Run(name, func(t *testing.T) {
 			r := NewRigWith(t, opts, Processes)
@@ -122,8 +124,9 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 
 // Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
-	r := NewRig(t, Timed)       // with a longer node timeout, a call outlasts the loading
-	s := slowLoader(t, r, 3000) // a call waits a second for its node, and one must end while the server loads
+	r := NewRig(t, Timed) // with a longer node timeout, a call outlasts the loading
+	// A call waits a second for its node, and one must end while the server loads.
+	s := slowLoader(t, r, 3000)
 	require.NoError(t, s.Client().Save(bg).Err())
 
 	p := r.WarmPoolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithRestartGuard(0))
@@ -135,7 +138,8 @@ func TestALoadingServerSaysSo(t *testing.T) {
 	}()
 	defer func() { <-restarted }()
 	Eventually(t, "the reason is LOADING", func() error {
-		return Contains(fmt.Sprint(Unlocked(alone.TryLock(bg, "a"))), "LOADING") // the first may come before the restart
+		// The first call may come before the restart.
+		return Contains(fmt.Sprint(Unlocked(alone.TryLock(bg, "a"))), "LOADING")
 	})
 	l := MustLock(t, p)
 	Succeeds(t, l.Unlock(bg))
@@ -247,7 +251,8 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 	p := r.SteadyPool()
 	held, err := p.TryLock(bg, "held")
 	Succeeds(t, err)
-	require.NoError(t, r.Server(0).Client().FlushAll(bg).Err()) // the pool must restore it meanwhile
+	// The pool must restore this server meanwhile.
+	require.NoError(t, r.Server(0).Client().FlushAll(bg).Err())
 
 	var inside, done atomic.Int64
 	var over atomic.Bool

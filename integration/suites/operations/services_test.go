@@ -47,13 +47,15 @@ func TestEveryKindOfLockWorksOnAServiceOrSaysWhyNot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, addr := s.start(t)
-			var kinds sync.WaitGroup // t.Parallel would run only as many at once as there are processors, and most of them wait
+			// t.Parallel would run only as many at once as there are processors, and most of them wait.
+			var kinds sync.WaitGroup
 			for kind, use := range kindsOfLocks {
 				kinds.Go(func() {
 					t.Run(kind, func(t *testing.T) {
 						if s.cause == "" || s.only != nil && !slices.Contains(s.only, kind) {
 							require.NoError(t, s.contest(t, addr, kind, patient).within(Patience, use))
-						} else { // Close waits for two node timeouts if the server refuses releases, too
+						} else {
+							// Close waits for two node timeouts if the server refuses releases, too.
 							s.requireCause(t, s.contest(t, addr, kind, redlock.WithNodeTimeout(NodeTimeout)).failure(use, s.cause))
 						}
 					})

@@ -56,7 +56,8 @@ func TestTLSOnAPlainPortGetsItsAdvice(t *testing.T) {
 // The path lets the connection through, and loses the handshake's first message, which is large.
 func TestTLSBehindAPathThatDropsLargePacketsNamesThatCause(t *testing.T) {
 	t.Parallel()
-	path, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, and nobody reads them
+	// The kernel accepts connections, and nobody reads them.
+	path, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer path.Close()
 	p := bestEffort(t, "rediss://"+path.Addr().String()+"?dial_timeout=1s")

@@ -59,7 +59,8 @@ func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
 		}}))
 	}
 	var took []time.Duration
-	for tick := 0; tick < ticks || tick < 1000 && splits.Load() == 0; tick++ { // on a busy machine the tries seldom meet
+	// On a busy machine the tries seldom meet.
+	for tick := 0; tick < ticks || tick < 1000 && splits.Load() == 0; tick++ {
 		locks, errs, began := make([]*redlock.Lock, len(pools)), make([]error, len(pools)), time.Now()
 		var calls sync.WaitGroup
 		for i, pool := range pools {

@@ -75,7 +75,8 @@ func TestManyClusterFaults(t *testing.T) {
 	for text := range strings.FieldsSeq(cmp.Or(os.Getenv("VOTES"), "1 3")) {
 		votes := map[string]int{"1": 1, "3": 3}[text]
 		require.NotZero(t, votes, "VOTES are 1 or 3")
-		drills = append(drills, onClusters(5, votes, seed, clusterOf(votes).Wait()*5/4, plan)...) // some faults outlast the new master's wait
+		// Some faults outlast the new master's wait.
+		drills = append(drills, onClusters(5, votes, seed, clusterOf(votes).Wait()*5/4, plan)...)
 	}
 	require.NotEmpty(t, drills, "VOTES")
 	t.Logf("RESULT: %s.", runDrills(t, len(drills), drills...).result(t))

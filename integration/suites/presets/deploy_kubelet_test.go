@@ -60,7 +60,8 @@ func newKubelet(t *testing.T, timing harness.Timing) *kubelet {
 	for _, arg := range k.Args {
 		args = append(args, expand(arg, k.variables(0)))
 	}
-	k.deployment = deployed(t, timing, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
+	// Unlike pods, the servers would all stall on one disk.
+	k.deployment = deployed(t, timing, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...)
 	return k
 }
 

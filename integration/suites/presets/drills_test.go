@@ -38,7 +38,8 @@ func runDrills(t *testing.T, atOnce int, drills ...drill) *costs {
 			defer func() { <-turns }()
 			t.Run(fmt.Sprint(i, " ", d.Faults[0].Name), func(t *testing.T) {
 				site := d.topology.Start(t)
-				if testing.Short() { // other tests share the machine. A fault that is not masked still pauses locks for longer
+				if testing.Short() {
+					// Other tests share the machine. A fault that is not masked still pauses locks for longer.
 					site.NodeTimeout, d.slack, d.MaxPause = site.TTL/4, site.TTL/4, site.Wait()*3/4
 				}
 				summary := harness.Run(t, site, &d.Drill, new(harness.Contest), d.Checks(), harness.WithSeed(d.seed+uint64(i)), harness.WithSlack(d.slack))

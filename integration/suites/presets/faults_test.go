@@ -114,7 +114,8 @@ func TestWhatIsForgottenIsGone(t *testing.T) {
 			for _, i := range s.Nodes {
 				c := b.Nodes[i].Server().Client()
 				require.NoError(t, c.Set(ctx, name, 1, 0).Err())
-				require.Eventually(t, func() bool { // a write is answered before it is in the file, while the previous one is being synced
+				// A write is answered before it is in the file, while the previous one is being synced.
+				require.Eventually(t, func() bool {
 					info := c.Info(ctx, "persistence").Val()
 					return strings.Contains(info, "aof_enabled:0") || strings.Contains(info, "aof_pending_bio_fsync:0") && strings.Contains(info, "aof_buffer_length:0")
 				}, time.Minute, time.Millisecond)
@@ -143,7 +144,8 @@ func TestFaultsOfAMomentAreFelt(t *testing.T) {
 		require.NoError(t, script.EvalSha(ctx, client, nil).Err())
 		before := client.ClientID(ctx).Val()
 		require.NoError(t, b.Inject(b.step(name)))
-		if name != "client-kill" { // the client sees the end of its connection before it sends, and makes another
+		// After client-kill, the client sees the end of its connection before it sends, and makes another.
+		if name != "client-kill" {
 			require.Error(t, script.EvalSha(ctx, client, nil).Err(), name)
 		}
 		if name != "script-flush" {

@@ -72,7 +72,8 @@ func skipWithout(t testing.TB, what string) {
 
 // run returns the output of a command that has env in addition to our environment.
 func run(limit time.Duration, env []string, argv ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit) // not the test's: cleanups run commands, too
+	// The context is not the test's: cleanups run commands, too.
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), env...)

@@ -21,7 +21,8 @@ func TestARestartBesideADeadNodeHealsHoweverTheServiceNamesTheServers(t *testing
 	same := func(urls []string) []string { return urls }
 	reversed := func(urls []string) []string { return []string{urls[2], urls[1], urls[0]} }
 	for name, c := range map[string]struct {
-		before, after func([]string) []string // the service's list; after is nil if its process keeps running
+		// before and after give the service's list; after is nil if its process keeps running.
+		before, after func([]string) []string
 		inCI          bool
 	}{
 		"by name, a new process":       {harness.ByName, harness.ByName, true},

@@ -127,7 +127,8 @@ func TestSwitchingToAThousandPermitsCostsAboutOneRoundTrip(t *testing.T) {
 
 func TestSwitchingToAThousandPermitsServesMoreCallersThanThat(t *testing.T) {
 	const permits, work = 1000, time.Second
-	for _, callers := range []int{1004, 2000} { // the pools join and leave the queues again and again, or stay in them
+	// The pools join and leave the queues again and again, or stay in them.
+	for _, callers := range []int{1004, 2000} {
 		t.Run(fmt.Sprint(callers), func(t *testing.T) {
 			use := scenario.SharePermits(fourProcesses(newSemaphoreRig(t, 0).ours, permits), callers, work, 10*time.Second)
 			t.Logf("RESULT: %d callers share %d permits for %v each: %v.", callers, permits, work, use)

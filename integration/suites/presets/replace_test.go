@@ -91,8 +91,10 @@ func (r *replacement) run(subject string, script harness.Script) {
 		switch text := fmt.Sprint(rec.Client, rec.Resources, " at ", rec.At-evidence.Began, ": ", rec.Text); {
 		case rec.Kind == redlocktest.Lost:
 			lost = append(lost, text)
-		case rec.Kind != redlocktest.Failed, strings.Contains(rec.Text, context.Canceled.Error()): // a process that stops cancels its calls
-		case strings.HasPrefix(rec.Resources[0], judge.ProbePrefix) && strings.Contains(rec.Text, "no answer"): // TryLock does not ask again
+		case rec.Kind != redlocktest.Failed, strings.Contains(rec.Text, context.Canceled.Error()):
+			// A process that stops cancels its calls.
+		case strings.HasPrefix(rec.Resources[0], judge.ProbePrefix) && strings.Contains(rec.Text, "no answer"):
+			// TryLock does not ask again.
 			timedOut = append(timedOut, text)
 		default:
 			failed = append(failed, text)

@@ -39,7 +39,8 @@ func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
 	t.Parallel()
 	long(t)
 	timing := brief
-	timing.Guard = 3 * timing.TTL // no majority votes for more than a TTL, also if the servers start slowly
+	// No majority votes for more than a TTL, also if the servers start slowly.
+	timing.Guard = 3 * timing.TTL
 	k, s := newKubelet(t, timing), busyService()
 	k.found()
 	summary := harness.Run(t, k, harness.Script(func(_ context.Context, w *harness.World) {

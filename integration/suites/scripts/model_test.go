@@ -105,7 +105,8 @@ func (p *pair) begin() {
 	p.both("script", "load", protocol.LockScript().Source)
 	p.both("script", "load", protocol.MarkScript().Source)
 	now := p.now()
-	p.model.Rate, p.model.Since = -1, time.Now().Round(0) // by the wall clock alone, to the nanosecond
+	// The model goes by the wall clock alone, to the nanosecond.
+	p.model.Rate, p.model.Since = -1, time.Now().Round(0)
 	p.model.Clock = now.Sub(p.model.Since)
 	session := &peer.Session{Push: func(b []byte) { p.pushed = append(p.pushed, b...) }}
 	p.model.Execute(session, append([]string{"subscribe"}, heardChannels...), nil)

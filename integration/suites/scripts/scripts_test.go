@@ -168,7 +168,8 @@ func TestScriptNeedsNoQueues(t *testing.T) {
 					require.NoError(t, s.c.Del(bg, "a", stateName).Err())
 					s.expect("acquire a mine place=T1@ann", "1 granted")
 					s.expect("acquire a theirs place=T2@bob", denial)
-					require.NoError(t, s.c.Do(bg, "ZADD", "redlock:queue:a", "1797564678000002", "@bob").Err()) // another user may do more
+					// Another user may do more.
+					require.NoError(t, s.c.Do(bg, "ZADD", "redlock:queue:a", "1797564678000002", "@bob").Err())
 					for range 2 {
 						s.expect("release a mine action="+action, "0 released|-1 no queues")
 						require.NotEqual(t, "mine", s.c.Get(bg, "a").Val())

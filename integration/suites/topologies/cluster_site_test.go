@@ -30,8 +30,9 @@ const (
 const downAfter = 1500 * time.Millisecond
 
 var (
-	calm  = harness.Timing{TTL: 12 * time.Second, Guard: 12 * time.Second, Failover: 15 * time.Second, NodeTimeout: 3 * time.Second}
-	short = harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second, NodeTimeout: time.Second} // for nodes that lose votes
+	calm = harness.Timing{TTL: 12 * time.Second, Guard: 12 * time.Second, Failover: 15 * time.Second, NodeTimeout: 3 * time.Second}
+	// short is for nodes that lose votes.
+	short = harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second, NodeTimeout: time.Second}
 )
 
 func options(d harness.Timing, more ...redlock.Option) []redlock.Option {
@@ -190,7 +191,8 @@ func (s *site) checkWakeUp(l *redlock.Lock, waiter <-chan *redlock.Lock) {
 	s.unlock(l)
 	next := <-waiter
 	require.NotNil(s.t, next, "the waiter got no lock")
-	assert.Less(s.t, time.Since(began), s.TTL/4, "the wake-up") // without one it waits until the key would have expired
+	// Without a wake-up the waiter waits until the key would have expired.
+	assert.Less(s.t, time.Since(began), s.TTL/4, "the wake-up")
 	require.Greater(s.t, next.Fence(), l.Fence())
 	s.unlock(next)
 }

@@ -40,7 +40,8 @@ func TestAWaiterIsWokenAfterItsSlotHasMoved(t *testing.T) {
 			waiter := s.queue(other, "a", 1, sleepy)
 			checks = append(checks, func() {
 				s.awaitNewVotes(holder, other)
-				if s.votes == 1 { // without a quorum the waiter has left the queue, until its next poll
+				if s.votes == 1 {
+					// Without a quorum the waiter has left the queue, until its next poll.
 					_ = l.Unlock(s.ctx) // it may be lost: the TTL is short
 					next := <-waiter
 					require.NotNil(t, next, "the waiter got no lock")

@@ -32,7 +32,8 @@ func openWithout(t *testing.T, g *harness.Group, addr string, timeout time.Durat
 		rule = append(rule, "-"+cmd)
 	}
 	require.NoError(t, g.Server().Client().Do(t.Context(), rule...).Err())
-	g.Server().Client().Do(t.Context(), "acl", "setuser", user, "&lock:redlock:turn:*") // Redis 6.0 allows all channels
+	// Redis 6.0 allows all channels.
+	g.Server().Client().Do(t.Context(), "acl", "setuser", user, "&lock:redlock:turn:*")
 	p, err := redlock.Open([]string{"redis://" + user + ":secret@" + addr}, redlock.WithNodeTimeout(timeout), redlock.WithLogger(nil))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })

@@ -134,7 +134,8 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 				require.True(t, steady(r.Server(i)), "nobody is marked")
 			}
 			require.NoError(t, kept.Unlock(bg))
-			for _, ev := range seen.Of("clock_stepped") { // two, if the servers were not all set at the same moment
+			// There are two events, if the servers were not all set at the same moment.
+			for _, ev := range seen.Of("clock_stepped") {
 				require.Empty(t, ev.Node)
 			}
 		})

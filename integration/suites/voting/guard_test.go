@@ -90,7 +90,8 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 		Succeeds(t, l.Unlock(bg))
 	}
 	var high map[string]string
-	Eventually(t, "it has stored later fences", func() error { // a busy server may miss locks that are given back at once
+	Eventually(t, "it has stored later fences", func() error {
+		// A busy server may miss locks that are given back at once.
 		Succeeds(t, MustLock(t, p).Unlock(bg))
 		high = fields()
 		return Is(high["marker"] == snapshot["marker"] && !maps.Equal(high, snapshot))
@@ -165,7 +166,8 @@ func TestAKeyspaceIsClearedOnlyWhereNothingSpeaksAgainstIt(t *testing.T) {
 	refuses(`"lock:a*b"`)
 	require.NoError(t, c.Del(bg, "lock:a*b").Err())
 	require.NoError(t, c.Set(bg, "another", "application's", 0).Err())
-	require.NoError(t, c.HSet(bg, "lock:other:redlock:node", "marker", "x").Err()) // another keyspace, whose prefix begins with ours
+	// This is another keyspace, whose prefix begins with ours.
+	require.NoError(t, c.HSet(bg, "lock:other:redlock:node", "marker", "x").Err())
 	require.NoError(t, voters.Init(bg, r.Clients(), "lock:"))
 	require.NoError(t, voters.Init(bg, r.Clients(), "lock:"), "again, as nobody has used it")
 	r.Server(4).Kill()

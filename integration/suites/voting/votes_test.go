@@ -18,7 +18,8 @@ import (
 
 const (
 	guardOver = Guard + Guard/100 + 2*time.Millisecond // with the allowance of the default drift
-	healing   = guardOver + 2*time.Second              // the time until a server that answers again is steady
+	// healing is the time until a server that answers again is steady.
+	healing = guardOver + 2*time.Second
 )
 
 var bg = context.Background()
@@ -91,7 +92,8 @@ func granted(t *testing.T, r *Rig, p *redlock.Pool, resource string) []bool {
 		}
 		return got
 	}
-	soon := time.Now().Add(NodeTimeout / 2) // any later, the lock's renewal gives the key to the servers that did not grant it
+	// Any later, the lock's renewal gives the key to the servers that did not grant it.
+	soon := time.Now().Add(NodeTimeout / 2)
 	for i := range got {
 		answered := false
 		for ; !answered && before[i].Down == "" && time.Now().Before(soon); time.Sleep(100 * time.Microsecond) {
