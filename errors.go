@@ -59,16 +59,15 @@ type handedOverError struct{}
 func (handedOverError) Error() string        { return "redlock: handed over" }
 func (handedOverError) Is(target error) bool { return target == ErrUnlocked }
 
-// errNotHandedOver is the verdict of a Handoff that failed.
 var errNotHandedOver = errors.New("redlock: not handed over, and released")
 
-// ErrNotReleased is returned by Unlock if the work was done under the lock, but too few nodes have confirmed the release. The pool keeps trying in the background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return this error if a minimum hold is not stored.
+// ErrNotReleased is returned by Unlock if the work was done under the lock, but too few nodes have confirmed the release. The pool keeps trying in the background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return this error if too few nodes have stored a minimum hold (see WithMinHold).
 var ErrNotReleased = errors.New("redlock: not released on enough nodes yet")
 
-// errQueued is the verdict of a call that gave up while still queued in this process, so nothing is known about the resource or the nodes.
+// errQueued means that a call gave up behind other calls of this process, so nothing is known about the resource or the nodes.
 var errQueued = errors.New("redlock: not asked yet, for other calls of this process were before it")
 
-// errNotAsked is the verdict of a call whose ctx had ended before the call began.
+// errNotAsked means that ctx had ended before the call began.
 var errNotAsked = errors.New("redlock: no node was asked")
 
 // QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and also ctx's error if the caller's ctx ended the call. If ctx ended before any node was asked, only ctx's error matches. A QuorumError wraps a *NodeError for each node that did not grant.
@@ -125,16 +124,16 @@ func (e *QuorumError) Error() string {
 	return b.String() + list
 }
 
-// causes returns the node errors to list in the message, leaving out what the holder or the note already explains.
+// causes returns the node errors to list in the message, leaving out what the holder or e.note already explains. A node that may have failed only because others did (a reason.Symptom) is left out if those others rule out a quorum.
 func (e *QuorumError) causes() []*NodeError {
 	if e.cause == ErrSettings || e.verdict == ErrHeld && e.Holder != nil {
 		return nil
 	}
 	nodes, isSymptom := slices.Clone(e.Nodes), func(n *NodeError) bool { return errors.As(n.Err, new(reason.Symptom)) }
 	if failed := slices.DeleteFunc(slices.Clone(nodes), isSymptom); e.Granted+len(nodes)-len(failed) < e.Need {
-		nodes = failed // these failures alone rule out a quorum
+		nodes = failed
 	}
-	if e.saysWait {
+	if e.saysWait { // e.note says when the restarted nodes will vote
 		return slices.DeleteFunc(nodes, func(n *NodeError) bool { return n.Err == lease.ReasonPending || errors.As(n.Err, new(reason.Wait)) })
 	}
 	return nodes
@@ -157,7 +156,7 @@ func (e *QuorumError) findings() *lease.Failure { return cmp.Or(e.failure, &noRo
 
 var noRound lease.Failure
 
-// isTaken returns whether an acquire failed because of other callers' keys, and not only for lack of answers.
+// isTaken returns whether an acquire failed because of other callers' keys: their denials ruled out a quorum, or the denying nodes would have completed one.
 func (e *QuorumError) isTaken() bool {
 	return e.verdict == ErrHeld || e.findings().Held || e.findings().Outvoted
 }
@@ -275,7 +274,7 @@ func (e *LostError) Error() string {
 // Unwrap returns ErrLost and the nodes' errors.
 func (e *LostError) Unwrap() []error { return withNodes([]error{ErrLost}, e.nodes) }
 
-// workError wraps an error such as ErrHeld that occurred after work under a lock had begun, typically because the work failed to get a second lock. It keeps the message and the matches of err, but hides notBegun and *QuorumError, which would claim that no work was done.
+// workError wraps an error such as ErrHeld that occurred after the user's function had begun under a lock, typically because the function failed to get a second lock. It hides notBegun and *QuorumError, which would claim that no work was done.
 type workError struct{ err error }
 
 func (e *workError) Error() string { return e.err.Error() }
@@ -293,7 +292,7 @@ func (e *workError) As(target any) bool {
 	return errors.As(e.err, target)
 }
 
-// afterWork returns the error to report for work that returned err. ended is why the lock ended, or nil; a loss is joined to err.
+// afterWork returns the error of Do or Lead after the user's function has returned err. It hides matches such as ErrHeld, which would claim that the function never ran. ended is why the lock ended, or nil; it is joined to err if it matches ErrLost.
 func afterWork(err, ended error) error {
 	if slices.ContainsFunc(notBegun, func(e error) bool { return errors.Is(err, e) }) {
 		err = &workError{err}
@@ -311,7 +310,6 @@ func usageError(format string, args ...any) error {
 
 var errNilContext = usageError("the ctx is nil; pass context.Background() if nothing should end the call")
 
-// tooManyWaiters returns the error of a call that exceeds WithMaxWaiters.
 func tooManyWaiters(most int, resource string) error {
 	return fmt.Errorf("%w for %s: WithMaxWaiters allows %d in a process", ErrTooManyWaiters, reason.Quote(resource), most)
 }

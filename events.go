@@ -41,7 +41,7 @@ type queuedEvent struct {
 	event Event
 }
 
-// newEvents returns nil if there is no observer and logging is off. The user's logger gets all events; the default logger gets only warnings and errors.
+// newEvents returns a pool's event queue, or nil if there is no observer and logging is off (silent).
 func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 	if observer == nil && silent {
 		return nil
@@ -61,7 +61,7 @@ func (e *events) wants(k eventKind) bool {
 	return e.loggerFor(k) != nil || eventKinds[k].of(e.observer) != nil
 }
 
-// emit queues an event. It never blocks.
+// emit queues an event. It never blocks: if the queue is full, the event is only counted.
 func (e *events) emit(k eventKind, ev Event) {
 	if !e.wants(k) {
 		return
@@ -115,7 +115,7 @@ func (e *events) close(limit time.Duration) {
 	}
 }
 
-// deliver passes an event to the observer and, within the rate limit, to the logger.
+// deliver passes an event to the observer and to the logger, which gets at most linesPerSecond events of each kind per second.
 func (e *events) deliver(q *queuedEvent) {
 	if e.secondEnds == nil {
 		e.secondEnds = time.After(time.Second)
@@ -132,12 +132,12 @@ func (e *events) deliver(q *queuedEvent) {
 
 func (e *events) observe(f func(Event), ev Event) {
 	defer e.recoverPanic("the Observer, told of " + ev.Name + ",")
-	// The observer must not change the lock's own slice, from which renewals find their fence counters.
+	// The observer might change the slice, which the lock's renewals still use.
 	ev.Resources = slices.Clone(ev.Resources)
 	f(ev)
 }
 
-// loggerFor returns the logger for kind k, or nil if k is not logged.
+// loggerFor returns the logger for kind k, or nil if k is not logged. If the user set no logger, only warnings and errors are logged.
 func (e *events) loggerFor(k eventKind) *slog.Logger {
 	l := e.logger
 	if l == nil && !e.silent && eventKinds[k].level >= slog.LevelWarn {
@@ -169,7 +169,7 @@ func (e *events) recoverPanic(who string) {
 // warnOnce is emitOnce for a warning.
 func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
 
-// emitOnce emits ev only the first time for each value of mistake, and returns whether this was the first time.
+// emitOnce emits ev only the first time for each value of mistake, a key that names the problem, and returns whether this was the first time.
 func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
 	if e == nil {
 		return false

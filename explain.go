@@ -31,7 +31,7 @@ var lossReasons = [...]LossReason{
 	lease.Silence: LossSilence, lease.LeaseOver: LossLease, lease.MaxHold: LossMaxHold, lease.Taken: LossTaken, lease.Revoked: LossRevoked,
 }
 
-// loss converts l to a *LostError. It is called with the acquisition's mutex held.
+// loss converts l to the *LostError that callers see. It is called with the acquisition's mutex held.
 func (x explainer) loss(l *lease.Loss) error {
 	e := &LostError{Reason: lossReasons[l.Reason], Deadline: l.Deadline, resources: l.Resources, ahead: l.Ahead}
 	if l.Failure != nil {
@@ -46,7 +46,6 @@ func (x explainer) noQuorum(resources []string, note string) *QuorumError {
 	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: x.need, verdict: ErrNoQuorum, note: note}
 }
 
-// notAsked returns the error of a call whose ctx had ended before the call began.
 func (x explainer) notAsked(resources []string, ctxErr error) *QuorumError {
 	e := x.noQuorum(resources, "")
 	e.verdict, e.ctxErr = errNotAsked, ctxErr
@@ -65,12 +64,12 @@ func (x explainer) lacksNodes(f *lease.Failure) bool {
 	return healthy < f.Need
 }
 
-// failure converts a failed round to a *QuorumError.
+// failure returns the *QuorumError that callers see for a failed round (one request to every node).
 func (x explainer) failure(f *lease.Failure) *QuorumError {
 	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,
 		failure: f, at: time.Now()}
 
-	// 1. Collect each node's reason.
+	// 1. Collect why each node that was asked did not grant. For a node whose answer is missing (not Cast), use what the pool knows about the node.
 	refusals, queued := make([]error, len(f.Ballots)), 0
 	for i, b := range f.Ballots {
 		why, pending := b.Refusal().Why, error(lease.ReasonPending)
@@ -93,7 +92,7 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	}
 	e.Holder = mostNamed(e.Nodes)
 
-	// 2. Choose the verdict. If votes are missing, say when to expect them.
+	// 2. Choose the sentinel error that e matches. If restarted nodes have no vote yet, say until when.
 	switch {
 	case f.PartOf == protocol.Renew:
 		e.verdict = ErrNotExtended
@@ -104,12 +103,12 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	case f.Held:
 		e.verdict = ErrHeld
 	default:
-		if f.Op.Acquires() && !f.Begun && queued >= f.Need {
+		if f.Op.Acquires() && !f.Begun && queued >= f.Need { // no request has left this process
 			e.verdict = errQueued
 		}
 		forecast := x.voters.ForecastQuorum(refusals)
 		if forecast.IsNew && f.Op.NeedsKey() {
-			// The servers have held this very lock, so do not call the keyspace new.
+			// The nodes have held this very lock before its handoff, so drop the text, which would say that they may be new.
 			forecast = voters.QuorumForecast{In: forecast.In}
 		}
 		e.explainForecast(forecast)
@@ -122,11 +121,11 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	switch {
 	case v.Revoked:
 		return reason.Text("an operator has revoked it")
-	case v.Key < 0:
+	case v.Key < 0: // a renewal's denial names no key
 		return reason.Text("another owner has the key, or it has expired")
-	case f.Op.NeedsKey() && v.Owner == "":
+	case f.Op.NeedsKey() && v.Owner == "": // Handoff and Adopt need the key to exist
 		return reason.Text("the key has expired, or was released")
-	case protocol.IsOffer(v.Owner):
+	case protocol.IsOffer(v.Owner): // the node keeps the free key for its first waiter
 		return reason.Text("another call waits for " + reason.Quote(f.Resources[v.Key]) + ", and comes first")
 	}
 	d := &heldError{Resource: f.Resources[v.Key], Left: v.Left}
@@ -134,7 +133,7 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	return d
 }
 
-// hold returns the error for a minimum hold that was not stored, or nil if f is nil.
+// hold returns the error for a failure to keep a lock's keys for the rest of its minimum hold, or nil if f is nil.
 func (x explainer) hold(f *lease.Failure) error {
 	if f == nil {
 		return nil
@@ -153,11 +152,12 @@ func (holdNotStoredError) Error() string {
 
 func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
 
-// conflict updates the error of an acquire if clients with other settings are blocking this pool. A conflict that only an operator can resolve makes e match ErrSettings.
+// conflict updates the error of an acquire if clients with other settings are blocking this pool. If only an operator can resolve the conflict, e then matches ErrSettings. Otherwise e says how long the pool waits for those clients' locks to expire.
 func (x explainer) conflict(e *QuorumError) {
 	if e.verdict != ErrNoQuorum {
 		return
 	}
+	// This pool has no restart guard, and too many nodes belong to clients that have one.
 	if x.isRuledOut(e, isGuarded) {
 		first := e.Nodes[slices.IndexFunc(e.Nodes, func(n *NodeError) bool { return isGuarded(n.Err) })]
 		e.cause, e.note = ErrSettings, "node "+first.Node+": "+first.Err.Error()
@@ -170,12 +170,13 @@ func (x explainer) conflict(e *QuorumError) {
 	if c.Final {
 		e.cause, e.RetryAfter = ErrSettings, 0
 	}
+	// Do not repeat a reason that the message already lists for a node.
 	if c.Final || !slices.ContainsFunc(e.Nodes, func(n *NodeError) bool { return strings.Contains(n.Error(), c.Why.Error()) }) {
 		e.note = c.Why.Error()
 	}
 }
 
-// isOutage returns whether an acquire failed only for lack of nodes that may vote again at any moment. This is possible only without a restart guard.
+// isOutage returns whether an acquire failed only for lack of nodes that may vote again at any moment. Quick retries are then worthwhile. With a restart guard this is never so, because a server that returns must wait before it votes.
 func (x explainer) isOutage(failed *QuorumError) bool {
 	lackedAnswers := failed.verdict == ErrNoQuorum && failed.cause == nil && !failed.isTaken() && failed.Granted < failed.Need
 	if x.voters.Guard > 0 || !lackedAnswers {
@@ -198,7 +199,7 @@ func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bo
 	return others < x.need
 }
 
-// explainForecast records in e when enough nodes will vote.
+// explainForecast sets e's message and RetryAfter to say when enough nodes will vote.
 func (e *QuorumError) explainForecast(f voters.QuorumForecast) {
 	e.note, e.saysWait, e.RetryAfter, e.at = f.Text, f.Text != "", f.In, time.Now()
 }
@@ -210,7 +211,7 @@ func (e *QuorumError) explainClockPause(clockPause time.Duration) {
 	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: text})
 }
 
-// isOnMiniredis returns whether a quorum is missing and a node is a miniredis test server that cannot vote.
+// isOnMiniredis returns whether a quorum is missing and a node is a miniredis test server that cannot vote, however long the caller waits.
 func (e *QuorumError) isOnMiniredis() bool {
 	return e.verdict == ErrNoQuorum && errors.Is(e, voters.Miniredis)
 }

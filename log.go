@@ -25,7 +25,7 @@ func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
 	}
 }
 
-// logOmitted resets the rate limit, and logs how many events of each kind were left out.
+// logOmitted resets the log's rate limit, and logs how many events of each kind were left out.
 func (e *events) logOmitted() {
 	e.secondEnds = nil
 	clear(e.logged[:])
@@ -66,7 +66,7 @@ func (ev Event) attrs(k eventKind) []slog.Attr {
 	span("wait", ev.Wait)
 	span("hold", ev.Hold)
 	span("lateness", ev.Lateness)
-	// A lost event's counts date from before the loss, so leave them out.
+	// The node counts of a "lost" event date from before the loss, so leave them out.
 	if ev.Nodes > 0 && len(ev.Resources) > 0 && k != evLost {
 		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes))
 		if k != evDenied && k != evReleased {

@@ -79,7 +79,7 @@ const (
 	evNodeLost
 	evNodeBack
 	evVoteLost
-	evVoteAwaited // evVoteLost during the expected first restart delay of a new keyspace
+	evVoteAwaited // evVoteLost for new nodes, whose first restart delay is expected
 	evVoteBack
 	evClockStepped
 	evUndoPending

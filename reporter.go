@@ -36,7 +36,6 @@ func (r *reporter) event(k eventKind, a *lease.Acquisition) Event {
 	return r.describe(a, a.Snapshot())
 }
 
-// describe returns an event about a lock in the given state.
 func (r *reporter) describe(a *lease.Acquisition, s lease.Snapshot) Event {
 	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
 		Margin: s.Margin, Validity: s.Validity}
@@ -60,7 +59,8 @@ func (r *reporter) denied(err error, c *lockCall) {
 	switch {
 	case failed.isTaken():
 		r.counters.denied.Add(1)
-	case failed.verdict == ErrNoQuorum && !failed.cutShort: // operators alert on this counter
+	// Operators alert on this counter, so omit attempts whose caller gave up on healthy nodes.
+	case failed.verdict == ErrNoQuorum && !failed.cutShort:
 		r.counters.noQuorum.Add(1)
 	}
 	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,
@@ -90,7 +90,7 @@ func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	}
 }
 
-// gaveUp reports a call that ended without a lock. It does nothing if err is nil.
+// gaveUp reports a call that ended without a lock.
 func (r *reporter) gaveUp(ctx context.Context, c *lockCall, err error) {
 	if err != nil {
 		r.events.emit(evGaveUp, Event{Context: ctx, Resources: c.Resources(), Label: c.Label, Wait: r.clock.Mono().Sub(c.since), Err: err})
@@ -102,6 +102,7 @@ func (r *reporter) lateness(late time.Duration) {
 	r.counters.maxLateness.Store(max(int64(late), r.counters.maxLateness.Load()))
 }
 
+// renewed reports a successful renewal, which needs only a majority, whatever WithQuorum says.
 func (r *reporter) renewed(renewal *lease.Round) {
 	r.counters.renewed.Add(1)
 	ev := r.event(evRenewed, renewal.Acquisition)
@@ -138,7 +139,7 @@ func (r *reporter) lost(a *lease.Acquisition, e lease.Effects) {
 	r.counters.lost.Add(1)
 	ev := r.event(evLost, a)
 	if ev.Err = e.Err; e.HoldLeft > 0 {
-		ev.Validity = 0 // the minimum hold goes on, but the work's deadline has passed
+		ev.Validity = 0 // the keys stay for a minimum hold, but the holder may not rely on them
 	}
 	r.events.emit(evLost, ev)
 }

@@ -88,7 +88,7 @@ type ClockStats struct {
 	RateBound float64       // maximum error of Rate; 0 until Rate is known
 }
 
-// nodeStats returns what Stats shows of node i.
+// nodeStats returns node i's part of Stats.
 func (p *Pool) nodeStats(i int) NodeStats {
 	n := p.nodes.All[i].Counts()
 	s := NodeStats{
