@@ -67,7 +67,7 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 		for names := range s.Resources(pattern, slices.Collect(maps.Keys(permits))) {
 			for _, h := range p.holdingsOf(s, names) {
 				p.addPermits(s, h, permits[h.Resource])
-				// Without a prefix, a foreign key may be any data, not a lock.
+				// A key that this library did not write counts as a lock only under a key prefix. Without one, it may be any data.
 				isForeignLock := p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0
 				if (h.isOurs() || isForeignLock) && !yield(h, nil) {
 					return
@@ -80,7 +80,7 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 	}
 }
 
-// openSurvey opens separate connections to all nodes. Once a majority is connected, the other nodes get at most limit.
+// openSurvey opens separate connections to all nodes, for diagnosis. Once a majority is connected, the other nodes get at most limit.
 func (p *Pool) openSurvey(ctx context.Context, limit time.Duration) (*survey.Survey, error) {
 	if ctx == nil {
 		return nil, errNilContext
@@ -137,7 +137,7 @@ func (p *Pool) holdingsOf(s *survey.Survey, resources []string) []*Holding {
 	return all
 }
 
-// addPermits adds the holders of a semaphore's other permits to h, which describes permit 0. h already has all waiters, because they also queue for permit 0.
+// addPermits adds the holders of a semaphore's other permits to h, which describes permit 0, the lock with the semaphore's own name. h already has all waiters, because they also queue for permit 0.
 func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
 	for some := range slices.Chunk(permits, survey.Batch) {
 		for _, other := range p.holdingsOf(s, some) {
@@ -153,7 +153,7 @@ type candidate struct {
 	marks int // nodes on which the lock is marked as revoked
 }
 
-// countKey adds the owners of one node's key to found, which is indexed by token ID, or by the raw value for keys of other libraries.
+// countKey adds the owners of one node's key to found, keeping each owner's longest time left (-1: no expiry). found is indexed by the owner token's ID, or by the raw value for keys of other libraries.
 func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candidate) {
 	add := func(value string, left time.Duration) {
 		var named Holder
@@ -177,8 +177,8 @@ func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candid
 		}
 	}
 	switch {
-	case !k.Exists, protocol.IsOffer(k.Value):
-	case k.Value == protocol.SharedValue:
+	case !k.Exists, protocol.IsOffer(k.Value): // free, or kept for the first waiter
+	case k.Value == protocol.SharedValue: // a read lock; each reader's score is its expiry
 		for _, z := range k.Readers {
 			if left := time.UnixMilli(int64(z.Score)).Sub(now); left > 0 {
 				add(z.Member.(string), left.Truncate(time.Millisecond))
@@ -189,7 +189,7 @@ func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candid
 	}
 }
 
-// decideHolders sorts the candidates into Holders and Stragglers. The holder is the candidate on most nodes, or several candidates if all are readers. A holder needs a majority, and silent nodes count in its favour. Revoked needs an actual majority, because otherwise the holder may carry on.
+// decideHolders sorts the candidates into Holders and Stragglers. The holder is the candidate on most nodes, or several candidates if all are readers. A holder needs a majority, and silent nodes count in its favour. A lock counts as revoked only if an actual majority says so, because otherwise its holder may still renew it.
 func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	byNodes := slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(found[b].Nodes-found[a].Nodes, found[a].Since.Compare(found[b].Since), strings.Compare(a, b))
@@ -206,7 +206,7 @@ func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	}
 }
 
-// listWaiters sets h.Waiting from the places in all nodes' queues. A waiter must be queued on need nodes, enough to refuse an acquire: fewer nodes may have denied an acquire that succeeded. Places are counted by waiter, because a node that missed an update still has the waiter's earlier place.
+// listWaiters sets h.Waiting from the places in all nodes' queues. A node queues each caller that it denies, even one that wins on the other nodes. So a waiter counts only if it is queued on need nodes, enough to refuse an acquire. Nodes are counted per waiter, not per place, because a node that missed an update still has the waiter's earlier place.
 func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	slices.Sort(places)
 	nodes := map[protocol.Waiter]int{}
