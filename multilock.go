@@ -26,10 +26,10 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 	return p.lock(ctx, resources, nonBlocking, opts)
 }
 
-// contendedTrips is how many round trips outlast the failing rounds of rival callers. Our acquire takes half a trip to reach the nodes, a rival just ahead of us takes one to be denied and release its keys, and the offers take another half. The sum is doubled for jitter.
+// contendedTrips is how many round trips outlast the failing rounds of rival callers. Our acquire takes half a trip to reach the nodes, a rival just ahead of us takes one to be denied and release its keys, and the nodes' messages that the keys are free take another half. The sum is doubled for jitter.
 const contendedTrips = 4
 
-// Contended implements waiting.Caller. It returns how long a MultiLock should queue for all of its keys after a split vote, or 0 if the last round was not one.
+// Contended implements waiting.Caller. A waiting MultiLock normally queues only for the key that blocked it. If simultaneous callers each got some nodes and none a quorum (a split vote), Contended returns how long to queue for all keys to outlast them; otherwise 0.
 //
 // Each rival counts only once. A rival that is still there in the next round is not a failing attempt, but a holder whose other nodes are silent or have lost its key.
 func (w *waitingCall) Contended() time.Duration {
@@ -46,7 +46,7 @@ func (w *waitingCall) Contended() time.Duration {
 	return contendedTrips * max(lease.ShortestStep, trip)
 }
 
-// joinQueues queues a denied MultiLock for the keys in u.WaitsFor, on the nodes that get its release. The nodes that denied the call have already queued it.
+// joinQueues adds a denied MultiLock to the queues of waiters for the keys in u.WaitsFor, on the nodes that may have granted the attempt and so get its release. The nodes that denied the call have already queued it.
 func (p *Pool) joinQueues(release *lease.Round, u lease.QueueUpdate) {
 	for i := range p.nodes.All {
 		if release.Asks(i) {

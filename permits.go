@@ -69,7 +69,7 @@ func checkPermits(p *lease.Policy, name string) error {
 	return nil
 }
 
-// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts; internal/permit decides for which permit, and when. The embedded waitingCall provides reports, pauses and errors, but its waiting.Call is unused.
+// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts; internal/permit decides for which permit, and when. The waiting.Call inside waitingCall is unused.
 type permitCall struct {
 	*waitingCall
 	sem       *permit.Semaphore
@@ -77,7 +77,7 @@ type permitCall struct {
 	mayBeFree bool // the last search did not show that all permits are taken
 }
 
-// tryPermit is Pool.try for a semaphore.
+// tryPermit takes a free permit of a semaphore without waiting.
 func (p *Pool) tryPermit(ctx context.Context, c *lockCall) (*lease.Acquisition, error) {
 	s := permitCall{waitingCall: &waitingCall{lockCall: *c, pool: p}, sem: p.semaphores.Open(c.Resources()[0], c.Permits)}
 	defer s.sem.Close()
@@ -86,12 +86,12 @@ func (p *Pool) tryPermit(ctx context.Context, c *lockCall) (*lease.Acquisition, 
 	return a, err
 }
 
-// awaitPermit is Pool.acquireInTurn for a semaphore.
+// awaitPermit waits for any permit of a semaphore, until ctx or WithMaxWait ends or the pool is closed.
 func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisition, error) {
 	s := permitCall{waitingCall: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
 	defer s.sem.Close()
 
-	// 1. Line up behind this process's waiting calls. If there are none, look for a free permit first.
+	// 1. Join the local queue of calls that wait for the semaphore. If no call waits there, look for a free permit first.
 	inLine := &permit.Call{Since: w.since, Fair: w.Fair, Stop: w.stop}
 	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
@@ -114,18 +114,17 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 	return s.acquireInTurn(ctx, inLine)
 }
 
-// try takes a permit if one is free.
 func (s *permitCall) try(ctx context.Context) (*lease.Acquisition, error) {
 	a, err := s.search(ctx, permit.Thorough)
 	return a, s.searchError(ctx, err)
 }
 
-// search tries permits until it gets one or exhausts effort. It returns the result of the last attempt, and sets s.mayBeFree.
+// search tries permits until one is not taken; effort limits its scans for free permits. It returns the result of the last attempt, and sets s.mayBeFree if a permit may have been missed.
 func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease.Acquisition, err error) {
 	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
 		if s.Fair {
-			// An expired key has not been offered to its waiters yet. Have the nodes do so now, or this call would jump the queue.
+			// If the key has expired, the nodes have not yet reserved it for their first waiter. Have them do so now, or this call would jump the queue.
 			for node := range s.pool.nodes.All {
 				s.pool.nodes.PassOn(node, s.Keys(), protocol.Action{})
 			}
@@ -136,7 +135,7 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	}
 	s.mayBeFree = !s.sem.Search(ctx, s.stop, effort, try)
 
-	// A scan does not show who owns a key. A permit with a token that this pool has abandoned looks taken, and only an acquire frees it.
+	// A scan does not show who owns a key. A permit that this pool has failed to release looks taken, and only an acquire frees it, so try those too.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
 			if s.mayBeFree = s.mayBeFree || ctx.Err() != nil; s.mayBeFree || !try(i) {
@@ -189,7 +188,7 @@ func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	return e
 }
 
-// acquireInTurn waits for the call's turns, and in each turn tries the permit that the semaphore names.
+// acquireInTurn waits in the local queue of calls for the semaphore. Whenever the queue assigns the call a permit that may be free (a turn), the call tries that permit.
 func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	limited, cancel := s.wait.limit(ctx, s.pool.clock.Mono().Sub(s.since))
 	defer cancel()
@@ -204,6 +203,7 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 		a, _, err := s.pool.acquire(limited, &s.Spec, s.stop)
 		switch failed, ok := err.(*QuorumError); {
 		case err == nil:
+			// The other local calls still need this call's place in the nodes' queues.
 			a.ForgetPlace()
 			inLine.Report(permit.Result{Outcome: permit.Won, Why: a})
 			return a, nil
@@ -220,7 +220,7 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 	}
 }
 
-// refused reports a failed attempt, and returns its result for the line of waiting calls.
+// refused reports a failed attempt. Its result tells the local queue of waiting calls when the permit expires, or how long to pause if nodes failed.
 func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	s.pool.noteFailure(&s.lockCall, failed)
 	s.reportDenied(failed)
@@ -233,6 +233,7 @@ func (s *permitCall) refused(failed *QuorumError) permit.Result {
 // giveUp ends a call whose ctx or WithMaxWait has run out. WithMaxWait promises to take a free permit, so a call whose ctx is still alive makes a last, thorough search unless it knows that no permit is free.
 func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	known := s.knownFrom(inLine.Last(), nil)
+	// The local queue's last ErrHeld is about one permit. Another may be free if nodes have failed since, or if the queue has learned nothing since an inconclusive search.
 	outdated := known.verdict == ErrHeld && (inLine.FollowsFailure() || s.mayBeFree && !inLine.IsSettled())
 	inLine.Leave()
 	if (s.mayBeFree || outdated) && ctx.Err() == nil {
@@ -240,10 +241,10 @@ func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Ac
 		s.pool.report.denied(err, &s.lockCall)
 		return a, err
 	}
-	// If other callers won every free permit, both in the search and in line, the semaphore is busy and nothing has failed: keep ErrHeld.
+	// Keep an ErrHeld that is not outdated, even if other callers only beat this one to every free permit: the semaphore is busy, and nothing has failed.
 	s.mayBeFree = outdated
 	e := s.ofSemaphore(known.withContext(ctx.Err()))
-	if s.attempt == 1 {
+	if s.attempt == 1 { // every failed call reports at least one denial
 		s.reportDenied(e)
 	}
 	return nil, e

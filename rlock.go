@@ -21,7 +21,7 @@ func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption
 	return p.lock(ctx, []string{resource}, nonBlocking, append(slices.Clip(opts), forReading))
 }
 
-// A read lock is an ordinary acquisition, and the nodes keep a set of the readers' tokens. Readers of one pool that wait together share an acquisition: the first in line acquires, and the others get further handles.
+// A read lock is an ordinary acquisition, and the nodes keep a set of the readers' tokens. Readers of one pool that wait together share an acquisition: the first asks the nodes, and each of the others gets its own *Lock for the result.
 
 // readHandle returns the handle of a reader that has waited. a is the lock that the reader won, or nil if it shares another call's lock.
 func (w *waitingCall) readHandle(a *lease.Acquisition) *Lock {
@@ -30,11 +30,11 @@ func (w *waitingCall) readHandle(a *lease.Acquisition) *Lock {
 		return w.shared
 	}
 	l := w.pool.newHandle(w.ctx, a, &w.lockCall)
-	w.Won(a) // only now: other readers in line can share a lock only once it has a handle
+	w.Won(a) // lets the other waiting readers share a, which must have a handle by now
 	return l
 }
 
-// Group implements waiting.Caller. Readers can share a lock if their settings are equal. A call never shares if its lock has its own end time, or if the call is fair: a writer may have arrived just ahead of it.
+// Group implements waiting.Caller. Waiting readers can share one lock if Group returns equal settings. A call returns itself, and so never shares, if its lock has its own end time, or with WithFair: sharing could overtake a writer that arrived just ahead of it.
 func (w *waitingCall) Group() any {
 	if w.Fair || w.IsLease() || w.MaxHold > 0 || w.MinHold > 0 {
 		return w
@@ -42,7 +42,7 @@ func (w *waitingCall) Group() any {
 	return *w.Settings
 }
 
-// Share implements waiting.Caller. It gives the call a handle of the read lock that another call of its group has just won.
+// Share implements waiting.Caller. It gives the call a handle of the read lock that a call with the same Group has just won. It returns false if that lock has ended.
 func (w *waitingCall) Share(won any) bool {
 	if l := (&Lock{pool: w.pool, ctx: w.ctx}); l.handle.Share(won.(*lease.Acquisition), w.at) {
 		w.shared = l

@@ -70,8 +70,9 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	defer resign()
 	defer context.AfterFunc(p.leading, resign)()
 	opts = append(slices.Clip(opts), forLeading)
-	var result error // of the last term
-	hasLed := false  // once true, no error may claim that the work has not begun
+	var result error // of the last run of fn
+	hasLed := false  // once true, no error may claim that fn never ran
+	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last result takes precedence.
 	unlessLed := func(err error) error {
 		switch {
 		case !hasLed:
@@ -93,9 +94,11 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		}
 		result, hasLed = err, true
 		l.warnOfDefaultMaxHold(opts)
+		// Campaign again only if the lock was lost, or was about to be (its grace period began).
 		if s := l.state(); s.Lost == nil && s.Grace == nil || ctx.Err() != nil {
 			return result
 		}
+		// The pause doubles while terms are short, and starts over after a long term.
 		longest := max(firstPause, l.TTL())
 		if p.clock.Mono().Sub(began) >= longest {
 			pause = firstPause
@@ -120,7 +123,7 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	return l.watchWork(l.Context(), fn)
 }
 
-// runUnder runs the function of Do or MultiDo, and unlocks.
+// runUnder runs the function of Do or MultiDo, and unlocks. With WithRunToCompletion, l.promise lets fn take further locks during Shutdown.
 func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
 	defer l.warnOfDefaultMaxHold(opts)
 	if p.opts.runsToCompletion(opts) {
@@ -136,7 +139,7 @@ func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
 	return l.toCompletion
 }
 
-// runForCaller calls run for work that the caller's ctx can cancel, and warns if the work fails after ctx has ended.
+// runForCaller runs fn under l, lets the caller's ctx cancel it, and unlocks. It warns if fn fails after ctx has ended, because a cancelled write may land after the unlock.
 func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
 	return l.run(ctx, func(work context.Context) error {
 		err := fn(work)
@@ -147,7 +150,7 @@ func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) er
 	})
 }
 
-// runToCompletion calls run for work that the caller's ctx cannot cancel. The loss of an enclosing lock still cancels the work. That lock's grace period does not, because it is the time for the work to finish.
+// runToCompletion runs fn under l, does not let the caller's ctx cancel it, and unlocks. The loss of an enclosing lock, one that ctx carries, still cancels fn. That lock's grace period (WithGrace) does not, because it is the time for fn to finish.
 func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
 	work, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
@@ -164,7 +167,7 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 	return l.run(work, fn)
 }
 
-// awaitLoss waits out the grace period of a lock whose Context has ended. It returns an error once the lock is lost or its pool is closed, and nil if the lock was unlocked or stop is closed.
+// awaitLoss waits to see whether a lock whose Context has ended is really lost, because Unlock and WithGrace also end the Context. It returns an error once the lock is lost or its pool is closed, and nil if the lock was unlocked or stop is closed.
 func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	select {
 	case <-l.pool.life.Closing():
@@ -192,10 +195,11 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 	}
 	defer func() {
 		l.pool.checkDeadline(l.acquisition())
+		// End the handle. The unlock follows in endWork, once no function runs under l (see Lock.Do).
 		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	// inner is cancelled under the acquisition's mutex. This extra layer keeps the cancellation from calling methods of the caller's ctx there.
+	// Bind has inner cancelled under the lock's mutex, and a cancellation calls methods of the parent ctx. This extra layer keeps the caller's implementation of ctx from running there.
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
@@ -227,7 +231,7 @@ func (l *Lock) warnOfCut() {
 		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
 }
 
-// warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the work of a call with opts. The default is often meant for payments, but also cuts leaders and long jobs short. There is one warning for Lead and one for Do, so that a slow payment does not hide a leader.
+// warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the function of a Do or Lead whose opts set no limit of their own. A default that is meant for short work also cuts leaders and long jobs short. Lead and Do warn once each, so that neither hides the other.
 func (l *Lock) warnOfDefaultMaxHold(opts []LockOption) {
 	limit := l.pool.opts.lock.maxHold
 	if limit == 0 {
@@ -250,7 +254,7 @@ func (l *Lock) warning(err error) Event {
 	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
-// beginWork records that a function runs under l. If l has ended, beginWork returns l.Err instead.
+// beginWork records that a function runs under l, so that Pool.Close does not release the lock meanwhile. If l has ended, beginWork returns l.Err instead.
 func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
@@ -259,7 +263,7 @@ func (l *Lock) beginWork() error {
 	return l.handle.BeginWork()
 }
 
-// endWork records that a function under l has returned result. If l is retired (ended, but not yet unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was lost, or if the work failed after a grace period had ended its ctx.
+// endWork records that a function under l has returned result. If l is retired (ended, but not yet unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was lost, or if the function failed after WithGrace had ended its ctx.
 func (l *Lock) endWork(result error) (ended error) {
 	if l.handle.EndWork() {
 		ended = l.Unlock(l.ctx)
