@@ -2,7 +2,7 @@
 // fencing tokens. Locking goes on while a minority of these nodes is down.
 //
 //	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
-//		fmt.Println("rebuilding") // pass ctx to all that the lock protects: it ends if the lock is lost
+//		fmt.Println("rebuilding") // pass ctx to all protected work: it ends if the lock is lost
 //		return nil
 //	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 //
@@ -19,7 +19,7 @@
 // On one Redis that you already have, pass [WithBestEffort]. The pool then needs no set-up, and locks whenever the server answers. As with
 // other Redis lock libraries, a restart, failover or eviction can then give a lock two owners.
 //
-// Without WithBestEffort, the pool rules out a second owner: a node that may have forgotten a lock
+// Without WithBestEffort, these faults give no lock a second owner: a node that may have forgotten a lock
 // has no vote until the lock must have expired (see [WithRestartGuard]). With three or five nodes,
 // the others go on granting locks during this restart delay. New servers look like servers that
 // have lost their data, so their first lock also waits for the restart delay, unless you run

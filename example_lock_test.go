@@ -33,7 +33,7 @@ func ExamplePool_Lock() {
 		if err != nil {
 			return err // it says who holds the lock, or why the nodes did not grant it
 		}
-		defer lock.Unlock(ctx)                    // if importRows panics; it works even if ctx has ended
+		defer lock.Unlock(ctx)                    // for a panic; it works even if ctx has ended
 		err = importRows(lock.Context())          // this context ends if the lock is lost
 		return errors.Join(err, lock.Unlock(ctx)) // Unlock may be the first to see a loss
 	}
@@ -175,7 +175,7 @@ func ExamplePool_RLock() {
 			return err
 		}
 		defer lock.Unlock(ctx)                                // if render panics
-		return errors.Join(lock.Do(render), lock.Unlock(ctx)) // after ErrLost, discard what was read
+		return errors.Join(lock.Do(render), lock.Unlock(ctx)) // after ErrLost, discard the result
 	}
 	fmt.Println("error:", read(context.Background()))
 	// Output:

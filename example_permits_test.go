@@ -34,7 +34,8 @@ func ExampleWithPermits() {
 
 	fetchStatement := func(ctx context.Context) error {
 		return pool.Do(ctx, "bank-sessions", func(ctx context.Context) error {
-			return download(ctx, redlock.FromContext(ctx).Permit()) // 0 or 1, and no other holder has that number
+			// The permit is 0 or 1, and no other holder has that number.
+			return download(ctx, redlock.FromContext(ctx).Permit())
 		}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
 	}
 

@@ -28,7 +28,7 @@ func Example() {
 	ctx := context.Background()
 
 	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
-		fmt.Println("rebuilding") // pass ctx to all that the lock protects: it ends if the lock is lost
+		fmt.Println("rebuilding") // pass ctx to all protected work: it ends if the lock is lost
 		return nil
 	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 	switch {

@@ -115,8 +115,9 @@ func ExamplePool_Lead() {
 	}
 
 	err = pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
-		term := redlock.FromContext(ctx).Fence() // increases with each term: send it with each write
-		return schedule(ctx, term)               // returns once ctx has ended and all its work has stopped
+		term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
+		// schedule returns once ctx has ended and all its work has stopped.
+		return schedule(ctx, term)
 	})
 	if err != nil && ctx.Err() == nil {
 		log.Print("this process no longer campaigns: ", err)

@@ -163,7 +163,7 @@ func (w *watchdog) renewToBridge(i int) {
 	}
 }
 
-// warnIfDropped warns if a held lock's handle was garbage collected without Unlock. Locks record their source line only after the first leak, so one warning has no line, and then each line gets one. The lock is still renewed, because its work may go
+// warnIfDropped warns if a held lock's handle was garbage collected without Unlock. Locks record their source line only after the first leak, so the first warning names no line. After that, each line is reported once. The lock is still renewed, because its work may go
 // on without the handle.
 func (w *watchdog) warnIfDropped(a *lease.Acquisition) {
 	line, dropped := a.FindDropped()

@@ -77,6 +77,6 @@ func withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, book) },
 		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
 		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
-		redlock.WithMaxHold(10*time.Second), // a database that hangs does not block the account for ever
+		redlock.WithMaxHold(10*time.Second), // a hung database cannot block the account for ever
 	)
 }

@@ -23,7 +23,8 @@ func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 		return ErrRefused
 	}
 	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error {
-		return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { // fails if a later owner has been here
+		// Tx fails if a later owner has been here.
+		return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
 			var balance, used, booked int64
 			err := tx.QueryRowContext(ctx, `SELECT COALESCE(SUM(cents), 0), COUNT(*) FILTER (WHERE id = $1),
 				COUNT(*) FILTER (WHERE id = $1 AND account = $2 AND cents = $3)
@@ -40,7 +41,7 @@ func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 	},
 		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
 		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
-		redlock.WithMaxHold(10*time.Second), // a database that hangs does not block the account for ever
+		redlock.WithMaxHold(10*time.Second), // a hung database cannot block the account for ever
 	)
 }
 
@@ -54,7 +55,8 @@ func Retry(ctx context.Context, pay func(context.Context) error) error {
 			return err
 		}
 		if attempt == 3 || ctx.Err() != nil {
-			return fmt.Errorf("%w: %v", ErrUnknown, err) // not %w for err: after ErrHeld, an earlier attempt may have paid
+			// Do not wrap err: after ErrHeld, an earlier attempt may have paid.
+			return fmt.Errorf("%w: %v", ErrUnknown, err)
 		}
 		time.Sleep(rand.N(100 * time.Millisecond << attempt))
 	}

@@ -21,12 +21,14 @@ func OpenMutualTLS(addrs []string, caFile, certFile, keyFile string, opts ...red
 		return nil, fmt.Errorf("%s has no certificate", caFile)
 	}
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		cert, err := tls.LoadX509KeyPair(certFile, keyFile) // for each connection, so you can rotate them
+		// Each connection loads the files, so you can rotate them.
+		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 		return &cert, err
 	}
 	var clients []*redis.Client
 	for _, addr := range addrs {
-		clients = append(clients, redis.NewClient(&redis.Options{Addr: addr, TLSConfig: config})) // add any Username and Password
+		// Add any Username and Password.
+		clients = append(clients, redis.NewClient(&redis.Options{Addr: addr, TLSConfig: config}))
 	}
 	return redlock.New(clients, opts...)
 }

@@ -93,7 +93,7 @@ func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	return e, false
 }
 
-// Retire tells all handles that the lock has ended, but the keys stay until the handles are unlocked.
+// Retire tells all handles that the lock has ended, but the keys stay until the handles are unlocked, because code may still run under them.
 func (a *Acquisition) Retire(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -111,7 +111,7 @@ func (a *Acquisition) mayForgetHold() bool {
 		a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
 }
 
-// hasAbandonedHold returns whether the keys may expire before the end of a minimum hold that has begun, because no majority has set that expiry. With WithOnce the acquire has set it.
+// hasAbandonedHold returns whether the keys may expire before the end of a minimum hold that has begun, because no majority has set that expiry. With WithOnce, that expiry was set before the job began.
 func (a *Acquisition) hasAbandonedHold() bool {
 	return a.proof.hold() == holdUnconfirmed && !a.Once && a.proof.lifetime().left(a.env.Clock.Now()) > 0
 }

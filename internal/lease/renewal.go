@@ -38,7 +38,7 @@ func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
 	return r
 }
 
-// newRenewal makes a round that sets the keys' expiry to ttl, or to the rest of a long lease or of WithOnce if that is longer. Once only a minimum hold is left, the expiry is the rest of the hold.
+// newRenewal makes a round that sets the keys' expiry to ttl, or to the time left of a lease above the restart guard or of WithOnce's minimum hold, if that is longer. Once only a minimum hold is left, the expiry is the rest of the hold.
 func newRenewal(a *Acquisition, ttl time.Duration) *Round {
 	if a.proof.hold() != holdNotBegun {
 		return newHoldRound(a)

@@ -39,7 +39,8 @@ func main() {
 	err = errors.Join(err, server.Shutdown(limit)) // first the requests
 	idle, done := context.WithCancel(limit)
 	go func() { background.Wait(); done() }()
-	<-idle.Done()                                                              // then the jobs and background work
+	// Then wait for the jobs and background work.
+	<-idle.Done()
 	if err = errors.Join(err, limit.Err(), pool.Shutdown(limit)); err != nil { // the pool last
 		log.Fatal(err)
 	}
