@@ -206,7 +206,7 @@ func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	}
 }
 
-// listWaiters sets h.Waiting from the places in all nodes' queues. A node queues each caller that it denies, even one that wins on the other nodes. So a waiter counts only if it is queued on need nodes, enough to refuse an acquire. Nodes are counted per waiter, not per place, because a node that missed an update still has the waiter's earlier place.
+// listWaiters sets h.Waiting from the places in all nodes' queues. A node queues each denied caller that asks for a place, even one that wins on the other nodes. So a waiter counts only if it is queued on need nodes, enough to refuse an acquire. Nodes are counted per waiter, not per place, because a node that missed an update still has the waiter's earlier place.
 func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	slices.Sort(places)
 	nodes := map[protocol.Waiter]int{}

@@ -103,7 +103,7 @@ func (p *Pool) checkDeadline(a *lease.Acquisition) bool {
 	return isHeld
 }
 
-// releaseUnkept releases a lock in the background, and returns true, unless the lock still has a handle that is not unlocked, or a minimum hold that is not over.
+// releaseUnkept releases a lock in the background, and returns true, unless an open handle, a minimum hold or a handoff still keeps the lock. The handles of a lost lock keep it only for a limited time; see lease.Acquisition.EndIfUnkept.
 func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
 	p := w.pool
 	p.unlocking.RLock()

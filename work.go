@@ -72,7 +72,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	opts = append(slices.Clip(opts), forLeading)
 	var result error // of the last run of fn
 	hasLed := false  // once true, no error may claim that fn never ran
-	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last result takes precedence.
+	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last error takes precedence, and so does a nil result if ctx has ended or the pool is closed.
 	unlessLed := func(err error) error {
 		switch {
 		case !hasLed:

@@ -30,7 +30,7 @@ func (a *Acquisition) RenewToBridge(i int) Effects {
 	return Effects{Reschedule: due}
 }
 
-// bridge returns whether node i's answer to a renewal counts although the node has no vote. It counts if the node only waits out its restart delay, and has confirmed the lock recently enough. Otherwise bridge voids that confirmation, unless the reason for the missing vote is still unknown.
+// bridge returns whether node i's answer to a renewal counts although the node has no vote. For a minimum hold it always counts. For other renewals it counts if the node only waits out its restart delay, and has confirmed the lock recently enough. Otherwise bridge voids that confirmation, unless the reason for the missing vote is still unknown.
 func (r *Round) bridge(i int) bool {
 	a := r.Acquisition
 	switch why := a.env.Voters.Abstention(i); {

@@ -176,7 +176,7 @@ func (h *Handle) EndWork() (mustUnlock bool) {
 	return h.retired && h.running == 0
 }
 
-// FindDropped returns whether a handle was garbage collected without Unlock, and the call site that took the lock. It ignores leases, which end by themselves. The first call makes the references to the handles weak.
+// FindDropped returns whether a handle was garbage collected without Unlock, and the call site that took the lock. It ignores leases, which end by themselves. For other locks, it makes the reference to each handle weak when it first sees that handle.
 func (a *Acquisition) FindDropped() (at reason.CallSite, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -80,7 +80,7 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	got := inspectionResult{extent: readServer, server: serverinfo.Parse(info, slot, cfg.EvictionAllowed)}
 	switch {
 	case cfg.Guard == 0 && got.server.Fault != serverinfo.Garnet:
-		// Every kind of server but Garnet votes, even one without INFO.
+		// Without a guard, every kind of server but Garnet votes, even one without INFO.
 		got.server.Fault = nil
 	case reason.IsForbidden(err):
 		return inspectionResult{fault: reason.Text("may not call INFO: grant its user +info, or use WithBestEffort, where a restart can give two owners")}

@@ -109,7 +109,7 @@ func (sc *settingsCheck) conflict() *Conflict {
 		return nil
 	}
 	if i := sc.authors.firstOfForeignQuorum(); i >= 0 {
-		// The foreign quorum has not been taken over yet, or cannot be.
+		// Node i has not been taken over yet, or cannot be.
 		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v",
 			sc.cfg.Nodes[i], sc.cfg.whyNotOurs(i, sc.authors[i]))}
 	}

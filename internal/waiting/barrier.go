@@ -45,7 +45,7 @@ type starvation struct {
 	since       clock.Mono // when its key became the blocking one, or the last barrier fell
 	lastBlocker *blocker   // in the way when the last barrier fell; nil before the first
 	changes     int        // of the blocking key since then
-	slowHolder  bool       // since then, one key has blocked it for most of a barrier's length
+	slowHolder  bool       // since then, a key has blocked the call for most of a barrier
 }
 
 // blocker is a blocking key and its holder, as in a Refusal.
