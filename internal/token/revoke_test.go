@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,7 @@ func TestAKeyIsRevokedInItsLastMillisecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := peer.NewFaulty("n1:6379")
 		defer server.Stop()
-		client := redis.NewClient(&redis.Options{Dialer: server.Dial})
+		client := redis.NewClient(&redis.Options{Dialer: server.Dial, MaintNotificationsConfig: goredis.NoNotifications()})
 		defer client.Close()
 		token := New(time.Now(), "me")
 		require.NoError(t, client.Do(t.Context(), "set", "a", token, "px", 1000).Err())
