@@ -29,7 +29,8 @@ import (
 // When a majority confirms a renewal, start moves to the moment the renewal was sent. WithMaxHold
 // can only end a lock earlier, so it can safely count from the grant instead.
 //
-// This file computes the validity, once for each call. The lock's lease.Acquisition keeps start, and subtracts the elapsed time.
+// This file computes the validity, once for each call. The lock's lease.Acquisition keeps start,
+// and subtracts the elapsed time.
 
 // validity returns how long after start the owner may rely on a lock with this TTL. Zero or less
 // means not at all.
@@ -56,7 +57,8 @@ func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 	return t, nil
 }
 
-// smallestTTL returns the shortest TTL, in whole milliseconds, whose validity is at least a millisecond.
+// smallestTTL returns the shortest TTL, in whole milliseconds, whose validity is at least a
+// millisecond.
 func smallestTTL(d clock.Drift) time.Duration {
 	need := time.Millisecond + d.Floor
 	ttl := time.Duration(math.Ceil(float64(need)/(1-d.Factor)/float64(time.Millisecond))) * time.Millisecond

@@ -30,8 +30,9 @@ func TestValidityTable(t *testing.T) {
 	}
 }
 
-// A lock never outlives what the slowest node that counts could promise: whatever the TTL, the factor and the clocks
-// within it, validity counted on our clock ends before TTL counted on a node's.
+// A lock never outlives what the slowest node that counts could promise: whatever the TTL, the
+// factor and the clocks within it, validity counted on our clock ends before TTL counted on a
+// node's.
 func FuzzValidityEndsBeforeTheNodeForgets(f *testing.F) {
 	f.Add(int64(30*time.Second), 0.01, int64(2*time.Millisecond), 0.99)
 	f.Add(int64(math.MaxInt64), 0.2, int64(0), 1.0)
@@ -46,7 +47,8 @@ func FuzzValidityEndsBeforeTheNodeForgets(f *testing.F) {
 		if v <= 0 {
 			return
 		}
-		// A node whose clock runs fast by a part of the factor forgets after ttl/(1+rate) of our time.
+		// A node whose clock runs fast by a part of the factor forgets after ttl/(1+rate) of our
+		// time.
 		rate := factor * share
 		forgets := float64(ttl) / (1 + rate)
 		require.LessOrEqual(t, float64(v), forgets*(1+1e-12))

@@ -17,7 +17,8 @@ func (o Observer) withDeprecated() *Observer {
 	return &o
 }
 
-// alsoAs returns a callback that passes an event to current, and then to deprecated with Event.Name set to name. Either callback may be nil.
+// alsoAs returns a callback that passes an event to current, and then to deprecated with Event.Name
+// set to name. Either callback may be nil.
 func alsoAs(name string, current, deprecated func(Event)) func(Event) {
 	if deprecated == nil {
 		return current

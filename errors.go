@@ -12,23 +12,36 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// These errors mean that a call got no lock, so the work has not begun. You can retry after ErrHeld and ErrNoQuorum.
+// These errors mean that a call got no lock, so the work has not begun. You can retry after ErrHeld
+// and ErrNoQuorum.
 //
-// Compare errors with errors.Is, because calls usually wrap them. There are three kinds: the work has not begun (this group), may have begun (the group of ErrLost), or is done (ErrNotReleased). errors.Is and errors.As never find one kind inside another.
+// Compare errors with errors.Is, because calls usually wrap them. There are three kinds: the work
+// has not begun (this group), may have begun (the group of ErrLost), or is done (ErrNotReleased).
+// errors.Is and errors.As never find one kind inside another.
 var (
-	// ErrHeld means that somebody else holds the resource, or is next in line for it. The error is a *QuorumError that names the holder, if known.
+	// ErrHeld means that somebody else holds the resource, or is next in line for it. The error is
+	// a *QuorumError that names the holder, if known.
 	ErrHeld = errors.New("redlock: held by another")
-	// ErrNoQuorum means that too few nodes answered or agreed, so the resource's holder is unknown. The error is a *QuorumError.
+	// ErrNoQuorum means that too few nodes answered or agreed, so the resource's holder is unknown.
+	// The error is a *QuorumError.
 	ErrNoQuorum = errors.New("redlock: no quorum")
-	// ErrSettings means that the nodes belong to clients with a different list of nodes, WithQuorum, WithRestartGuard or WithFailover, or that only one side uses WithBestEffort. The pool gets no lock until an operator acts. The error is a *QuorumError that names the differing settings, and also matches ErrNoQuorum.
+	// ErrSettings means that the nodes belong to clients with a different list of nodes,
+	// WithQuorum, WithRestartGuard or WithFailover, or that only one side uses WithBestEffort. The
+	// pool gets no lock until an operator acts. The error is a *QuorumError that names the
+	// differing settings, and also matches ErrNoQuorum.
 	//
-	// TryLock and Ready return ErrSettings without waiting. Lock, Do and the other waiting calls log the cause and keep waiting: they return the error only when ctx or WithMaxWait ends the wait. To fail at startup instead, call Pool.Ready.
+	// TryLock and Ready return ErrSettings without waiting. Lock, Do and the other waiting calls
+	// log the cause and keep waiting: they return the error only when ctx or WithMaxWait ends the
+	// wait. To fail at startup instead, call Pool.Ready.
 	ErrSettings = errors.New("redlock: other clients of these nodes have other settings")
-	// ErrWithin means that the call would wait for itself: its ctx already carries a lock of the same pool on a requested resource. The error also matches ErrHeld, but is not a *QuorumError.
+	// ErrWithin means that the call would wait for itself: its ctx already carries a lock of the
+	// same pool on a requested resource. The error also matches ErrHeld, but is not a *QuorumError.
 	ErrWithin error = withinError{}
 	// ErrTooManyWaiters means that WithMaxWaiters allows no more calls to wait for the resource.
 	ErrTooManyWaiters = errors.New("redlock: too many waiters")
-	// ErrHandoffSpent means that the string given to Pool.Adopt was already used, or has expired. Another process may have done the work, or may still be doing it: lock the resource again, and then check whether the work is done.
+	// ErrHandoffSpent means that the string given to Pool.Adopt was already used, or has expired.
+	// Another process may have done the work, or may still be doing it: lock the resource again,
+	// and then check whether the work is done.
 	ErrHandoffSpent = errors.New("redlock: the handoff is spent")
 	// ErrClosed means that the pool is closed.
 	ErrClosed = errors.New("redlock: pool closed")
@@ -44,13 +57,16 @@ func (withinError) Is(target error) bool { return target == ErrHeld }
 
 // These errors are about a lock that was held, so the work may have begun.
 var (
-	// ErrLost means that the lock is lost: stop the work. Part of the work may have been done, so check before you retry. The error is a *LostError that says why.
+	// ErrLost means that the lock is lost: stop the work. Part of the work may have been done, so
+	// check before you retry. The error is a *LostError that says why.
 	ErrLost = errors.New("redlock: lock lost")
-	// ErrNotExtended means that no majority confirmed an Extend, or that its ctx ended first. The lock is still held, and its deadline is no earlier than before.
+	// ErrNotExtended means that no majority confirmed an Extend, or that its ctx ended first. The
+	// lock is still held, and its deadline is no earlier than before.
 	ErrNotExtended = errors.New("redlock: not extended")
 	// ErrUnlocked means that Unlock or Pool.Close released the lock. This is not a loss.
 	ErrUnlocked = errors.New("redlock: unlocked")
-	// ErrHandedOver means that Handoff ended this handle. Err, Extend and context.Cause return it; Unlock returns nil. The error also matches ErrUnlocked.
+	// ErrHandedOver means that Handoff ended this handle. Err, Extend and context.Cause return it;
+	// Unlock returns nil. The error also matches ErrUnlocked.
 	ErrHandedOver error = handedOverError{}
 )
 
@@ -61,16 +77,22 @@ func (handedOverError) Is(target error) bool { return target == ErrUnlocked }
 
 var errNotHandedOver = errors.New("redlock: not handed over, and released")
 
-// ErrNotReleased is returned by Unlock if the work was done under the lock, but too few nodes have confirmed the release. The pool keeps trying in the background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return this error if too few nodes have stored a minimum hold (see WithMinHold).
+// ErrNotReleased is returned by Unlock if the work was done under the lock, but too few nodes have
+// confirmed the release. The pool keeps trying in the background. At worst the lock expires after
+// its TTL or lease. Unlock and Pool.Close also return this error if too few nodes have stored a
+// minimum hold (see WithMinHold).
 var ErrNotReleased = errors.New("redlock: not released on enough nodes yet")
 
-// errQueued means that a call gave up behind other calls of this process, so nothing is known about the resource or the nodes.
+// errQueued means that a call gave up behind other calls of this process, so nothing is known about
+// the resource or the nodes.
 var errQueued = errors.New("redlock: not asked yet, for other calls of this process were before it")
 
 // errNotAsked means that ctx had ended before the call began.
 var errNotAsked = errors.New("redlock: no node was asked")
 
-// QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and also ctx's error if the caller's ctx ended the call. If ctx ended before any node was asked, only ctx's error matches. A QuorumError wraps a *NodeError for each node that did not grant.
+// QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and also
+// ctx's error if the caller's ctx ended the call. If ctx ended before any node was asked, only
+// ctx's error matches. A QuorumError wraps a *NodeError for each node that did not grant.
 //
 // Test for ctx's error first: a call that is cancelled while healthy nodes are being asked also
 // matches ErrNoQuorum.
@@ -82,7 +104,9 @@ type QuorumError struct {
 	Nodes     []*NodeError // the other nodes, in the pool's order
 	Holder    *Holder      // the holder that most denying nodes name; nil if unknown
 
-	// RetryAfter is the time until enough nodes vote, if they only have to wait, as after a restart. A service can send it with a 503. RetryAfter is 0 if the time is unknown, and with ErrHeld: see Holder.Left.
+	// RetryAfter is the time until enough nodes vote, if they only have to wait, as after a
+	// restart. A service can send it with a 503. RetryAfter is 0 if the time is unknown, and with
+	// ErrHeld: see Holder.Left.
 	RetryAfter time.Duration
 
 	verdict  error          // the sentinel error that is matched and printed
@@ -95,7 +119,8 @@ type QuorumError struct {
 	failure  *lease.Failure // the failed round; nil if there was none
 }
 
-// Error names the resources, and either their holder or the nodes that caused the failure. The fields have the details.
+// Error names the resources, and either their holder or the nodes that caused the failure. The
+// fields have the details.
 func (e *QuorumError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "redlock: %s %s: ", e.Op, reason.Names(e.Resources))
@@ -124,7 +149,9 @@ func (e *QuorumError) Error() string {
 	return b.String() + list
 }
 
-// causes returns the node errors to list in the message, leaving out what the holder or e.note already explains. A node that may have failed only because others did (a reason.Symptom) is left out if those others rule out a quorum.
+// causes returns the node errors to list in the message, leaving out what the holder or e.note
+// already explains. A node that may have failed only because others did (a reason.Symptom) is left
+// out if those others rule out a quorum.
 func (e *QuorumError) causes() []*NodeError {
 	if e.cause == ErrSettings || e.verdict == ErrHeld && e.Holder != nil {
 		return nil
@@ -156,12 +183,15 @@ func (e *QuorumError) findings() *lease.Failure { return cmp.Or(e.failure, &noRo
 
 var noRound lease.Failure
 
-// isTaken returns whether an acquire failed because of other callers' keys: their denials ruled out a quorum, or the denying nodes would have completed one.
+// isTaken returns whether an acquire failed because of other callers' keys: their denials ruled out
+// a quorum, or the denying nodes would have completed one.
 func (e *QuorumError) isTaken() bool {
 	return e.verdict == ErrHeld || e.findings().Held || e.findings().Outvoted
 }
 
-// withContext returns a copy of e that also unwraps to ctxErr, which may be nil. Holder and RetryAfter are brought up to date, because a waiting call may give up long after its last attempt. The copy has its own slices, which the caller may sort.
+// withContext returns a copy of e that also unwraps to ctxErr, which may be nil. Holder and
+// RetryAfter are brought up to date, because a waiting call may give up long after its last
+// attempt. The copy has its own slices, which the caller may sort.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	c := *e
 	c.Resources, c.Nodes, c.ctxErr = slices.Clone(e.Resources), slices.Clone(e.Nodes), ctxErr
@@ -176,13 +206,16 @@ func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	return &c
 }
 
-// unconfirmed is a QuorumError about a lock that is or was held, such as ErrNotExtended or ErrNotReleased. It is a separate type because a *QuorumError promises that the work has not begun.
+// unconfirmed is a QuorumError about a lock that is or was held, such as ErrNotExtended or
+// ErrNotReleased. It is a separate type because a *QuorumError promises that the work has not
+// begun.
 type unconfirmed QuorumError
 
 func (e *unconfirmed) Error() string   { return (*QuorumError)(e).Error() }
 func (e *unconfirmed) Unwrap() []error { return (*QuorumError)(e).Unwrap() }
 
-// ownCopy returns a copy of err for an event, because the caller who gets the original may sort its slices.
+// ownCopy returns a copy of err for an event, because the caller who gets the original may sort its
+// slices.
 func ownCopy(err error) error {
 	switch e := err.(type) {
 	case *QuorumError:
@@ -193,7 +226,9 @@ func ownCopy(err error) error {
 	return err
 }
 
-// NodeError is one node's reason for not granting. Err is text for operators, and never matches this package's errors or a ctx's errors: one node's "held" or timeout says nothing about the other nodes.
+// NodeError is one node's reason for not granting. Err is text for operators, and never matches
+// this package's errors or a ctx's errors: one node's "held" or timeout says nothing about the
+// other nodes.
 type NodeError struct {
 	Node string // the node's address, without credentials
 	Err  error
@@ -205,7 +240,8 @@ func (e *NodeError) Error() string { return "redlock: node " + e.Node + ": " + e
 // Unwrap returns the reason.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// listNodes formats the nodes' reasons for the end of an error message, grouping nodes with the same reason.
+// listNodes formats the nodes' reasons for the end of an error message, grouping nodes with the
+// same reason.
 func listNodes(nodes []*NodeError) string {
 	var b strings.Builder
 	for rest := slices.Clone(nodes); len(rest) > 0; {
@@ -235,9 +271,11 @@ type LossReason string
 
 // The reasons for a loss.
 const (
-	// LossSilence: no majority renewed the lock by its deadline. Nodes were silent or had no vote, or this process was frozen.
+	// LossSilence: no majority renewed the lock by its deadline. Nodes were silent or had no vote,
+	// or this process was frozen.
 	LossSilence LossReason = "no majority renewed it by its deadline"
-	// LossTaken: so many nodes no longer hold the lock that no majority is left. They lost the keys, or another client has taken them.
+	// LossTaken: so many nodes no longer hold the lock that no majority is left. They lost the
+	// keys, or another client has taken them.
 	LossTaken LossReason = "too many nodes do not hold it any more"
 	// LossRevoked: an operator has revoked the lock, with "redlock release".
 	LossRevoked LossReason = "an operator has revoked it"
@@ -247,10 +285,13 @@ const (
 	LossLease LossReason = "its lease is over"
 )
 
-// LostError says why a lock was lost. As the cause of a ctx that WithGrace has ended, it says why the lock is about to be lost. It matches ErrLost.
+// LostError says why a lock was lost. As the cause of a ctx that WithGrace has ended, it says why
+// the lock is about to be lost. It matches ErrLost.
 type LostError struct {
 	Reason LossReason
-	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps its remaining keys until Deadline or Unlock. After LossRevoked those keys keep other callers out, so the work has until then to stop. After LossTaken there may already be another owner.
+	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps its
+	// remaining keys until Deadline or Unlock. After LossRevoked those keys keep other callers out,
+	// so the work has until then to stop. After LossTaken there may already be another owner.
 	Deadline time.Time
 
 	resources []string
@@ -259,7 +300,8 @@ type LostError struct {
 	ahead     bool         // the lock is not lost yet; its grace period has begun
 }
 
-// Nodes returns the nodes that did not confirm the last renewal, and why. The result is empty unless that renewal failed.
+// Nodes returns the nodes that did not confirm the last renewal, and why. The result is empty
+// unless that renewal failed.
 func (e *LostError) Nodes() []*NodeError { return slices.Clone(e.nodes) }
 
 // Error names the resources, the reason, and the nodes that caused the loss.
@@ -274,7 +316,9 @@ func (e *LostError) Error() string {
 // Unwrap returns ErrLost and the nodes' errors.
 func (e *LostError) Unwrap() []error { return withNodes([]error{ErrLost}, e.nodes) }
 
-// workError wraps an error such as ErrHeld that occurred after the user's function had begun under a lock, typically because the function failed to get a second lock. It hides notBegun and *QuorumError, which would claim that no work was done.
+// workError wraps an error such as ErrHeld that occurred after the user's function had begun under
+// a lock, typically because the function failed to get a second lock. It hides notBegun and
+// *QuorumError, which would claim that no work was done.
 type workError struct{ err error }
 
 func (e *workError) Error() string { return e.err.Error() }
@@ -292,7 +336,9 @@ func (e *workError) As(target any) bool {
 	return errors.As(e.err, target)
 }
 
-// afterWork returns the error of Do or Lead after the user's function has returned err. It hides matches such as ErrHeld, which would claim that the function never ran. ended is why the lock ended, or nil; it is joined to err if it matches ErrLost.
+// afterWork returns the error of Do or Lead after the user's function has returned err. It hides
+// matches such as ErrHeld, which would claim that the function never ran. ended is why the lock
+// ended, or nil; it is joined to err if it matches ErrLost.
 func afterWork(err, ended error) error {
 	if slices.ContainsFunc(notBegun, func(e error) bool { return errors.Is(err, e) }) {
 		err = &workError{err}
@@ -303,7 +349,8 @@ func afterWork(err, ended error) error {
 	return errors.Join(err, ended)
 }
 
-// usageError returns the error for a mistake in a call's arguments. The message should say what to do.
+// usageError returns the error for a mistake in a call's arguments. The message should say what to
+// do.
 func usageError(format string, args ...any) error {
 	return fmt.Errorf("redlock: "+format, args...)
 }

@@ -18,7 +18,8 @@ const eventQueue = 1024
 
 // events delivers events to the observer and the logger. A nil *events drops them.
 //
-// Observer and logger are user code, which may be slow, block or panic. So that they cannot delay a renewal, they run in a separate goroutine, behind a queue that drops events when full.
+// Observer and logger are user code, which may be slow, block or panic. So that they cannot delay a
+// renewal, they run in a separate goroutine, behind a queue that drops events when full.
 type events struct {
 	observer *Observer    // this group is set by newEvents, then read-only
 	logger   *slog.Logger // nil: slog.Default, for warnings and errors only
@@ -41,7 +42,8 @@ type queuedEvent struct {
 	event Event
 }
 
-// newEvents returns a pool's event queue, or nil if there is no observer and logging is off (silent).
+// newEvents returns a pool's event queue, or nil if there is no observer and logging is off
+// (silent).
 func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 	if observer == nil && silent {
 		return nil
@@ -53,7 +55,8 @@ func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 		stop: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// wants returns whether the observer or the logger takes events of kind k. If not, the caller need not build the event.
+// wants returns whether the observer or the logger takes events of kind k. If not, the caller need
+// not build the event.
 func (e *events) wants(k eventKind) bool {
 	if e == nil {
 		return false
@@ -101,7 +104,8 @@ func (e *events) run() {
 	}
 }
 
-// close tells run to drain the queue and return. It waits no longer than limit: an observer that blocks, or that closes the pool itself, must not block Pool.Close.
+// close tells run to drain the queue and return. It waits no longer than limit: an observer that
+// blocks, or that closes the pool itself, must not block Pool.Close.
 func (e *events) close(limit time.Duration) {
 	if e == nil {
 		return
@@ -115,7 +119,8 @@ func (e *events) close(limit time.Duration) {
 	}
 }
 
-// deliver passes an event to the observer and to the logger, which gets at most linesPerSecond events of each kind per second.
+// deliver passes an event to the observer and to the logger, which gets at most linesPerSecond
+// events of each kind per second.
 func (e *events) deliver(q *queuedEvent) {
 	if e.secondEnds == nil {
 		e.secondEnds = time.After(time.Second)
@@ -137,7 +142,8 @@ func (e *events) observe(f func(Event), ev Event) {
 	f(ev)
 }
 
-// loggerFor returns the logger for kind k, or nil if k is not logged. If the user set no logger, only warnings and errors are logged.
+// loggerFor returns the logger for kind k, or nil if k is not logged. If the user set no logger,
+// only warnings and errors are logged.
 func (e *events) loggerFor(k eventKind) *slog.Logger {
 	l := e.logger
 	if l == nil && !e.silent && eventKinds[k].level >= slog.LevelWarn {
@@ -156,7 +162,8 @@ func (e *events) enabled(l *slog.Logger, level slog.Level) bool {
 
 const theLogger = "the logger's handler"
 
-// recoverPanic recovers a panic in the user code that who describes, and warns once per value of who. If the logger panicked, the warning also goes to stderr.
+// recoverPanic recovers a panic in the user code that who describes, and warns once per value of
+// who. If the logger panicked, the warning also goes to stderr.
 func (e *events) recoverPanic(who string) {
 	if p := recover(); p != nil {
 		err := usageError("%s panicked at %s: %v", who, reason.PanicSite(), p)
@@ -169,7 +176,8 @@ func (e *events) recoverPanic(who string) {
 // warnOnce is emitOnce for a warning.
 func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
 
-// emitOnce emits ev only the first time for each value of mistake, a key that names the problem, and returns whether this was the first time.
+// emitOnce emits ev only the first time for each value of mistake, a key that names the problem,
+// and returns whether this was the first time.
 func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
 	if e == nil {
 		return false

@@ -34,12 +34,14 @@ func ExampleWithClusterVotes() {
 	// Output: nodes: 3
 }
 
-// A pool keeps all its locks in one hash slot for each vote, however many shards the cluster has. To use more shards, split the resources
-// into partitions, each with a key prefix and a pool of its own. Use as few as fill the shards: pools batch their requests separately.
+// A pool keeps all its locks in one hash slot for each vote, however many shards the cluster has.
+// To use more shards, split the resources into partitions, each with a key prefix and a pool of its
+// own. Use as few as fill the shards: pools batch their requests separately.
 //
-// All processes must map a resource to the same partition, or both get its lock. So a change of the prefixes, their order or the hash is a
-// move to new prefixes, in two deploys. MultiDo works within a partition only: hash what its resources have
-// in common. Across partitions, nest the calls in the order of the prefixes; each lock then has its own fence.
+// All processes must map a resource to the same partition, or both get its lock. So a change of the
+// prefixes, their order or the hash is a move to new prefixes, in two deploys. MultiDo works within
+// a partition only: hash what its resources have in common. Across partitions, nest the calls in
+// the order of the prefixes; each lock then has its own fence.
 func ExampleWithClusterVotes_partitions() {
 	server, err := miniredis.Run() // stands for your cluster
 	if err != nil {

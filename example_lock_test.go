@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Prefer Pool.Do. With a handle, it is up to you to stop at a loss, and to check the error of Unlock.
+// Prefer Pool.Do. With a handle, it is up to you to stop at a loss, and to check the error of
+// Unlock.
 func ExamplePool_Lock() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
@@ -118,7 +119,8 @@ func ExamplePool_TryLock_holder() {
 	// worker-2 finds it held by worker-1
 }
 
-// A lease ends by itself unless you extend it. Other locks are renewed in the background and need no Extend.
+// A lease ends by itself unless you extend it. Other locks are renewed in the background and need
+// no Extend.
 func ExampleLock_Extend() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
@@ -221,7 +223,8 @@ func ExampleLock_Handoff() {
 		return send(ctx, handoff)
 	}
 
-	// In the worker: continue under the same lock. After an error, have the message delivered again.
+	// In the worker: continue under the same lock. After an error, have the message delivered
+	// again.
 	receive := func(ctx context.Context, handoff string) error {
 		lock, err := pool.Adopt(ctx, handoff)
 		if errors.Is(err, redlock.ErrHandoffSpent) { // a duplicate or late message

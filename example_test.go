@@ -88,7 +88,8 @@ func ExamplePool_Ready() {
 	}
 	defer pool.Close()
 
-	// New or restarted servers take about 45 s. In the handler of a readiness probe, allow a second instead.
+	// New or restarted servers take about 45 s. In the handler of a readiness probe, allow a second
+	// instead.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := pool.Ready(ctx); err != nil {

@@ -63,7 +63,8 @@ func ExamplePool_MultiDo() {
 	// Output: moving a file under [folder:archive folder:inbox]
 }
 
-// An import may hold its lock for ten seconds, and is told to stop early enough to save its position.
+// An import may hold its lock for ten seconds, and is told to stop early enough to save its
+// position.
 func ExampleWithGrace() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
@@ -125,7 +126,8 @@ func ExamplePool_Lead() {
 	// Output: leading, with a fencing token: true
 }
 
-// Several hosts start the same job at midnight. One of them runs it, even if it is done or has crashed before the others ask.
+// Several hosts start the same job at midnight. One of them runs it, even if it is done or has
+// crashed before the others ask.
 func ExampleWithOnce() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {

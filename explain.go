@@ -15,7 +15,8 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// explainer turns failed rounds and lost locks into errors for callers. It adds what the pool knows about nodes that did not answer.
+// explainer turns failed rounds and lost locks into errors for callers. It adds what the pool knows
+// about nodes that did not answer.
 type explainer struct {
 	nodes  *node.Set
 	voters *voters.Voters
@@ -31,7 +32,8 @@ var lossReasons = [...]LossReason{
 	lease.Silence: LossSilence, lease.LeaseOver: LossLease, lease.MaxHold: LossMaxHold, lease.Taken: LossTaken, lease.Revoked: LossRevoked,
 }
 
-// loss converts l to the *LostError that callers see. It is called with the acquisition's mutex held.
+// loss converts l to the *LostError that callers see. It is called with the acquisition's mutex
+// held.
 func (x explainer) loss(l *lease.Loss) error {
 	e := &LostError{Reason: lossReasons[l.Reason], Deadline: l.Deadline, resources: l.Resources, ahead: l.Ahead}
 	if l.Failure != nil {
@@ -52,7 +54,9 @@ func (x explainer) notAsked(resources []string, ctxErr error) *QuorumError {
 	return e
 }
 
-// lacksNodes returns whether so many nodes failed in the round, or are late, that the rest cannot form a quorum. Late nodes count as failed, or else callers with short deadlines would hide an outage.
+// lacksNodes returns whether so many nodes failed in the round, or are late, that the rest cannot
+// form a quorum. Late nodes count as failed, or else callers with short deadlines would hide an
+// outage.
 func (x explainer) lacksNodes(f *lease.Failure) bool {
 	healthy := 0
 	for i, b := range f.Ballots {
@@ -69,7 +73,8 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,
 		failure: f, at: time.Now()}
 
-	// 1. Collect why each node that was asked did not grant. For a node whose answer is missing (not Cast), use what the pool knows about the node.
+	// 1. Collect why each node that was asked did not grant. For a node whose answer is missing
+	// (not Cast), use what the pool knows about the node.
 	refusals, queued := make([]error, len(f.Ballots)), 0
 	for i, b := range f.Ballots {
 		why, pending := b.Refusal().Why, error(lease.ReasonPending)
@@ -92,7 +97,8 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	}
 	e.Holder = mostNamed(e.Nodes)
 
-	// 2. Choose the sentinel error that e matches. If restarted nodes have no vote yet, say until when.
+	// 2. Choose the sentinel error that e matches. If restarted nodes have no vote yet, say until
+	// when.
 	switch {
 	case f.PartOf == protocol.Renew:
 		e.verdict = ErrNotExtended
@@ -108,7 +114,8 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 		}
 		forecast := x.voters.ForecastQuorum(refusals)
 		if forecast.IsNew && f.Op.NeedsKey() {
-			// The nodes have held this very lock before its handoff, so drop the text, which would say that they may be new.
+			// The nodes have held this very lock before its handoff, so drop the text, which would
+			// say that they may be new.
 			forecast = voters.QuorumForecast{In: forecast.In}
 		}
 		e.explainForecast(forecast)
@@ -116,7 +123,8 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	return e
 }
 
-// denial returns why a node denied a round. For an acquire, the reason is the holder, if the node names one.
+// denial returns why a node denied a round. For an acquire, the reason is the holder, if the node
+// names one.
 func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	switch {
 	case v.Revoked:
@@ -133,7 +141,8 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	return d
 }
 
-// hold returns the error for a failure to keep a lock's keys for the rest of its minimum hold, or nil if f is nil.
+// hold returns the error for a failure to keep a lock's keys for the rest of its minimum hold, or
+// nil if f is nil.
 func (x explainer) hold(f *lease.Failure) error {
 	if f == nil {
 		return nil
@@ -152,7 +161,9 @@ func (holdNotStoredError) Error() string {
 
 func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
 
-// conflict updates the error of an acquire if clients with other settings are blocking this pool. If only an operator can resolve the conflict, e then matches ErrSettings. Otherwise e says how long the pool waits for those clients' locks to expire.
+// conflict updates the error of an acquire if clients with other settings are blocking this pool.
+// If only an operator can resolve the conflict, e then matches ErrSettings. Otherwise e says how
+// long the pool waits for those clients' locks to expire.
 func (x explainer) conflict(e *QuorumError) {
 	if e.verdict != ErrNoQuorum {
 		return
@@ -176,7 +187,9 @@ func (x explainer) conflict(e *QuorumError) {
 	}
 }
 
-// isOutage returns whether an acquire failed only for lack of nodes that may vote again at any moment. Quick retries are then worthwhile. With a restart guard this is never so, because a server that returns must wait before it votes.
+// isOutage returns whether an acquire failed only for lack of nodes that may vote again at any
+// moment. Quick retries are then worthwhile. With a restart guard this is never so, because a
+// server that returns must wait before it votes.
 func (x explainer) isOutage(failed *QuorumError) bool {
 	lackedAnswers := failed.verdict == ErrNoQuorum && failed.cause == nil && !failed.isTaken() && failed.Granted < failed.Need
 	if x.voters.Guard > 0 || !lackedAnswers {
@@ -185,10 +198,12 @@ func (x explainer) isOutage(failed *QuorumError) bool {
 	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })
 }
 
-// isGuarded returns whether a node refused this pool because the node's clients use a restart guard and the pool does not.
+// isGuarded returns whether a node refused this pool because the node's clients use a restart guard
+// and the pool does not.
 func isGuarded(why error) bool { return errors.As(why, new(protocol.GuardedError)) }
 
-// isRuledOut returns whether the predicate matches the reasons of so many nodes that the rest cannot form a quorum.
+// isRuledOut returns whether the predicate matches the reasons of so many nodes that the rest
+// cannot form a quorum.
 func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bool {
 	others := len(x.nodes.All)
 	for _, n := range failed.Nodes {
@@ -204,14 +219,16 @@ func (e *QuorumError) explainForecast(f voters.QuorumForecast) {
 	e.note, e.saysWait, e.RetryAfter, e.at = f.Text, f.Text != "", f.In, time.Now()
 }
 
-// explainClockPause records in e that the pool takes no new locks for clockPause, because the local clock was wrong.
+// explainClockPause records in e that the pool takes no new locks for clockPause, because the local
+// clock was wrong.
 func (e *QuorumError) explainClockPause(clockPause time.Duration) {
 	clockPause = voters.Readable(clockPause)
 	text := "our own clock was wrong: no new lock for another " + clockPause.String() + voters.ClockStopsAdvice
 	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: text})
 }
 
-// isOnMiniredis returns whether a quorum is missing and a node is a miniredis test server that cannot vote, however long the caller waits.
+// isOnMiniredis returns whether a quorum is missing and a node is a miniredis test server that
+// cannot vote, however long the caller waits.
 func (e *QuorumError) isOnMiniredis() bool {
 	return e.verdict == ErrNoQuorum && errors.Is(e, voters.Miniredis)
 }

@@ -13,16 +13,17 @@ import (
 // leaves no long-lived keys on a node that misses the release. This file has the later rounds that
 // extend the expiry. internal/lease/hold.go has the rules.
 
-// storeLongLease sets a new lock's keys to expire at the end of a lease above the restart guard; the acquire has set only the TTL. If that fails, the lock
-// is still valid for a TTL, and the watchdog soon retries.
+// storeLongLease sets a new lock's keys to expire at the end of a lease above the restart guard;
+// the acquire has set only the TTL. If that fails, the lock is still valid for a TTL, and the
+// watchdog soon retries.
 func (p *Pool) storeLongLease(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) {
 	if err := p.awaitRenewal(ctx, p.ask(a.Renewal(lease.ToKeep)), stop); err != nil {
 		p.carryOut(a, a.PlanRetry())
 	}
 }
 
-// storeOnce sets the keys of a winning attempt to expire when the time of WithOnce is over, so that nobody repeats the job even after a crash. It
-// returns the round that it sent, and await's error.
+// storeOnce sets the keys of a winning attempt to expire when the time of WithOnce is over, so that
+// nobody repeats the job even after a crash. It returns the round that it sent, and await's error.
 func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) (*lease.Round, error) {
 	r := p.ask(a.StoreOnce())
 	gaveUp := p.await(ctx, r, stop)
@@ -32,7 +33,9 @@ func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition, stop <-chan 
 	return r, gaveUp
 }
 
-// finishHold completes an Unlock that comes before WithMinHold or WithOnce is over. In place of a release, Unlock has sent r, which sets the keys to expire at the end of that hold. The error says that the lock had been lost, or that too few nodes confirmed.
+// finishHold completes an Unlock that comes before WithMinHold or WithOnce is over. In place of a
+// release, Unlock has sent r, which sets the keys to expire at the end of that hold. The error says
+// that the lock had been lost, or that too few nodes confirmed.
 func (l *Lock) finishHold(r *lease.Round) error {
 	p := l.pool
 	err := p.awaitHold(r, nil)
@@ -43,7 +46,10 @@ func (l *Lock) finishHold(r *lease.Round) error {
 	return cmp.Or(lost, err)
 }
 
-// awaitHold waits, until stop is closed, for a round that sets the keys to expire at the end of a minimum hold. It returns nil if a majority has done so, or the hold is over. The round restores missing keys, but their nodes count only in the next round, so awaitHold sends a second round if that could reach a majority.
+// awaitHold waits, until stop is closed, for a round that sets the keys to expire at the end of a
+// minimum hold. It returns nil if a majority has done so, or the hold is over. The round restores
+// missing keys, but their nodes count only in the next round, so awaitHold sends a second round if
+// that could reach a majority.
 func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 	p.recordDone(r.Acquisition, r.TTL)
 	gaveUp := p.await(context.Background(), r, stop)
@@ -55,8 +61,9 @@ func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 	return p.explain.hold(r.HoldFailure())
 }
 
-// recordDone records on the nodes that no work relies on the lock beyond the default TTL, although its keys stay for the rest of WithMinHold or WithOnce. Without a restart guard, "redlock release" needs this
-// record before it may shorten their expiry.
+// recordDone records on the nodes that no work relies on the lock beyond the default TTL, although
+// its keys stay for the rest of WithMinHold or WithOnce. Without a restart guard, "redlock release"
+// needs this record before it may shorten their expiry.
 func (p *Pool) recordDone(a *lease.Acquisition, rest time.Duration) {
 	if p.voters.Guard == 0 && a.Mode == lease.Exclusive && rest > defaultTTL {
 		p.nodes.RecordDone(a.Token, rest)

@@ -12,7 +12,8 @@ import (
 type Holder struct {
 	Resource string
 	Label    string // the lock's WithLabel; by default host and process id
-	// Since is when the acquire began, by the nodes' clocks. It is zero for a key that this library did not write.
+	// Since is when the acquire began, by the nodes' clocks. It is zero for a key that this library
+	// did not write.
 	Since   time.Time
 	Held    time.Duration // from Since until the reporting call ended
 	Left    time.Duration // from then until the keys expire, unless renewed; negative: never
@@ -25,7 +26,8 @@ type Holder struct {
 	ID     string // identifies the lock for "redlock release"
 }
 
-// identify fills in h from the owner token in a key's value. now is the nodes' time; if now is zero, h.Held is left unchanged.
+// identify fills in h from the owner token in a key's value. now is the nodes' time; if now is
+// zero, h.Held is left unchanged.
 func (h *Holder) identify(value string, now time.Time) {
 	o, ok := token.Read(value)
 	if h.Since, h.Label, h.Reads, h.Revoked = o.Since, o.Label, o.Reads, o.Revoked; ok && !now.IsZero() {
@@ -74,7 +76,8 @@ func (h *Holder) sameAs(n *NodeError) bool {
 	return ok && d.Resource == h.Resource && d.Label == h.Label && d.Since.Equal(h.Since)
 }
 
-// mostNamed returns the holder that most nodes name, or nil if there is none. In a tie, the longest time left wins.
+// mostNamed returns the holder that most nodes name, or nil if there is none. In a tie, the longest
+// time left wins.
 func mostNamed(nodes []*NodeError) (most *Holder) {
 	votes := 0
 	for _, n := range nodes {

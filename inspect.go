@@ -15,12 +15,15 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Holding is what the nodes report about one resource. It is a snapshot for diagnosis: by the time you read it, the lock may have another owner.
+// Holding is what the nodes report about one resource. It is a snapshot for diagnosis: by the time
+// you read it, the lock may have another owner.
 type Holding struct {
 	Resource string
-	// Holders has one process, several readers, or one process per permit. It is empty if the resource is free.
+	// Holders has one process, several readers, or one process per permit. It is empty if the
+	// resource is free.
 	Holders []*Holder
-	// Stragglers have keys on too few nodes: they are calls in progress, or leftovers of a dead process. Their keys expire by themselves.
+	// Stragglers have keys on too few nodes: they are calls in progress, or leftovers of a dead
+	// process. Their keys expire by themselves.
 	Stragglers []*Holder
 	Waiting    []*Waiter    // processes in queue order; each node lists at most 100
 	Silent     []*NodeError // nodes that did not answer, and why
@@ -33,7 +36,9 @@ type Waiter struct {
 	Reads bool      // it waits in RLock
 }
 
-// Inspect returns who holds a resource, since when, and who waits for it. Inspect works even while no node has a vote, and uses separate connections, so it delays no lock. If fewer than a majority of the nodes answer, it returns their answers with an error that matches ErrNoQuorum.
+// Inspect returns who holds a resource, since when, and who waits for it. Inspect works even while
+// no node has a vote, and uses separate connections, so it delays no lock. If fewer than a majority
+// of the nodes answer, it returns their answers with an error that matches ErrNoQuorum.
 //
 // Any resource may be a semaphore, so Inspect checks 1 024 keys on each node.
 func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
@@ -51,7 +56,11 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	return h, p.checkMajority(ctx, s, resource)
 }
 
-// Holdings returns the locks whose resource matches a pattern, in no particular order. In the pattern, * matches any text, ? one character, and [ab] either a or b. Holdings uses SCAN, which delays nobody but needs an ACL permission. A lock that is taken or released meanwhile may be missing. If fewer than a majority of the nodes answer to the end, the sequence ends with an error.
+// Holdings returns the locks whose resource matches a pattern, in no particular order. In the
+// pattern, * matches any text, ? one character, and [ab] either a or b. Holdings uses SCAN, which
+// delays nobody but needs an ACL permission. A lock that is taken or released meanwhile may be
+// missing. If fewer than a majority of the nodes answer to the end, the sequence ends with an
+// error.
 //
 // With WithKeyPrefix(""), Holdings skips keys that do not look like this library's locks.
 func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding, error] {
@@ -67,7 +76,8 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 		for names := range s.Resources(pattern, slices.Collect(maps.Keys(permits))) {
 			for _, h := range p.holdingsOf(s, names) {
 				p.addPermits(s, h, permits[h.Resource])
-				// A key that this library did not write counts as a lock only under a key prefix. Without one, it may be any data.
+				// A key that this library did not write counts as a lock only under a key prefix.
+				// Without one, it may be any data.
 				isForeignLock := p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0
 				if (h.isOurs() || isForeignLock) && !yield(h, nil) {
 					return
@@ -80,7 +90,8 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 	}
 }
 
-// openSurvey opens separate connections to all nodes, for diagnosis. Once a majority is connected, the other nodes get at most limit.
+// openSurvey opens separate connections to all nodes, for diagnosis. Once a majority is connected,
+// the other nodes get at most limit.
 func (p *Pool) openSurvey(ctx context.Context, limit time.Duration) (*survey.Survey, error) {
 	if ctx == nil {
 		return nil, errNilContext
@@ -137,7 +148,9 @@ func (p *Pool) holdingsOf(s *survey.Survey, resources []string) []*Holding {
 	return all
 }
 
-// addPermits adds the holders of a semaphore's other permits to h, which describes permit 0, the lock with the semaphore's own name. h already has all waiters, because they also queue for permit 0.
+// addPermits adds the holders of a semaphore's other permits to h, which describes permit 0, the
+// lock with the semaphore's own name. h already has all waiters, because they also queue for
+// permit 0.
 func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
 	for some := range slices.Chunk(permits, survey.Batch) {
 		for _, other := range p.holdingsOf(s, some) {
@@ -153,7 +166,9 @@ type candidate struct {
 	marks int // nodes on which the lock is marked as revoked
 }
 
-// countKey adds the owners of one node's key to found, keeping each owner's longest time left (-1: no expiry). found is indexed by the owner token's ID, or by the raw value for keys of other libraries.
+// countKey adds the owners of one node's key to found, keeping each owner's longest time left (-1:
+// no expiry). found is indexed by the owner token's ID, or by the raw value for keys of other
+// libraries.
 func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candidate) {
 	add := func(value string, left time.Duration) {
 		var named Holder
@@ -189,7 +204,10 @@ func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candid
 	}
 }
 
-// decideHolders sorts the candidates into Holders and Stragglers. The holder is the candidate on most nodes, or several candidates if all are readers. A holder needs a majority, and silent nodes count in its favour. A lock counts as revoked only if an actual majority says so, because otherwise its holder may still renew it.
+// decideHolders sorts the candidates into Holders and Stragglers. The holder is the candidate on
+// most nodes, or several candidates if all are readers. A holder needs a majority, and silent nodes
+// count in its favour. A lock counts as revoked only if an actual majority says so, because
+// otherwise its holder may still renew it.
 func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	byNodes := slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(found[b].Nodes-found[a].Nodes, found[a].Since.Compare(found[b].Since), strings.Compare(a, b))
@@ -206,7 +224,10 @@ func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	}
 }
 
-// listWaiters sets h.Waiting from the places in all nodes' queues. A node queues each denied caller that asks for a place, even one that wins on the other nodes. So a waiter counts only if it is queued on need nodes, enough to refuse an acquire. Nodes are counted per waiter, not per place, because a node that missed an update still has the waiter's earlier place.
+// listWaiters sets h.Waiting from the places in all nodes' queues. A node queues each denied caller
+// that asks for a place, even one that wins on the other nodes. So a waiter counts only if it is
+// queued on need nodes, enough to refuse an acquire. Nodes are counted per waiter, not per place,
+// because a node that missed an update still has the waiter's earlier place.
 func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	slices.Sort(places)
 	nodes := map[protocol.Waiter]int{}

@@ -56,8 +56,9 @@ func (l *Lock) TTL() time.Duration {
 	return l.acquisition().Terms().TTL
 }
 
-// Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
-// nodes' clocks) and the label, separated by spaces. The token of a read lock begins with &.
+// Token returns the value that the nodes store for this lock: 128 random bits, when the acquire
+// began (milliseconds since 1970, by the nodes' clocks) and the label, separated by spaces. The
+// token of a read lock begins with &.
 func (l *Lock) Token() string {
 	if l.isZero() {
 		return ""
@@ -103,7 +104,8 @@ func (l *Lock) Lost() <-chan struct{} {
 	return l.handle.Lost()
 }
 
-// Err returns nil while the lock is held. Afterwards it returns ErrUnlocked, or a *LostError that matches ErrLost and says why.
+// Err returns nil while the lock is held. Afterwards it returns ErrUnlocked, or a *LostError that
+// matches ErrLost and says why.
 func (l *Lock) Err() error {
 	if l.isZero() {
 		return errZeroLock
@@ -137,8 +139,9 @@ func (l *Lock) Margin() int {
 	return l.acquisition().Snapshot().Margin
 }
 
-// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. Most locks do not need it, because the pool renews them.
-// Use it to prolong a lock with WithLease, or to have the nodes confirm a lock now.
+// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. Most locks do not
+// need it, because the pool renews them. Use it to prolong a lock with WithLease, or to have the
+// nodes confirm a lock now.
 //
 // Extend takes one round trip, or a few node timeouts if nodes are silent, and returns early if ctx
 // ends. After a failure, the deadline is no earlier than before. The error is ErrNotExtended while
@@ -163,7 +166,8 @@ func (l *Lock) Extend(ctx context.Context) error {
 // even if the call fails. A node that has not answered may still apply the shortening for some
 // seconds, and cannot confirm a longer lease meanwhile.
 //
-// ExtendFor refuses a lock without WithLease, and a d that does not exceed WithGrace or the rest of WithMinHold. Then nothing changes.
+// ExtendFor refuses a lock without WithLease, and a d that does not exceed WithGrace or the rest of
+// WithMinHold. Then nothing changes.
 func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	switch {
 	case ctx == nil:
@@ -184,7 +188,9 @@ func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	return l.awaitExtension(ctx, e.Send)
 }
 
-// awaitExtension waits for the renewal r of Extend or ExtendFor, and returns their error. On success it also moves the end of a lease above the restart guard, which the watchdog's renewals never do.
+// awaitExtension waits for the renewal r of Extend or ExtendFor, and returns their error. On
+// success it also moves the end of a lease above the restart guard, which the watchdog's renewals
+// never do.
 func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 	err := l.pool.awaitRenewal(ctx, r, l.pool.life.Closing())
 	if err == nil && r.ExtendLease() {
@@ -203,7 +209,8 @@ func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 //
 // A fencing token is a time, in microseconds since 1970. After a loss of data, only the nodes'
 // clocks keep tokens rising. So ReserveFence refuses an f that is ahead of those clocks by more
-// than half the restart guard, which is 15 s by default. Without a restart guard, tokens need not keep rising after a loss of data, and the limit is half a year.
+// than half the restart guard, which is 15 s by default. Without a restart guard, tokens need not
+// keep rising after a loss of data, and the limit is half a year.
 //
 // [moving without stopping]: https://github.com/redlock/redlock/blob/main/docs/operations.md#moving-without-stopping
 func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {

@@ -25,16 +25,23 @@ type Event struct {
 	Margin    int           // Lock.Margin at that moment
 	Validity  time.Duration // acquired, renewed: remaining validity
 	Pending   int           // undo_pending: releases that the node has not confirmed
-	// Err is the cause: a *QuorumError for denied, the call's error for gave_up, a *LostError for lost, and the node's reason for events of a node.
+	// Err is the cause: a *QuorumError for denied, the call's error for gave_up, a *LostError for
+	// lost, and the node's reason for events of a node.
 	Err error
 
-	// Context is the acquiring call's ctx, which may have ended. It is set for acquired, gave_up, and released by Unlock.
+	// Context is the acquiring call's ctx, which may have ended. It is set for acquired, gave_up,
+	// and released by Unlock.
 	Context context.Context
 }
 
-// Observer receives events. Every field is optional. One goroutine calls the functions in sequence, with no mutex held, so a slow function delays no lock and no renewal. Events that overflow the queue meanwhile are dropped, and counted in Stats.EventsDropped. A panic in a function is reported as a warning.
+// Observer receives events. Every field is optional. One goroutine calls the functions in sequence,
+// with no mutex held, so a slow function delays no lock and no renewal. Events that overflow the
+// queue meanwhile are dropped, and counted in Stats.EventsDropped. A panic in a function is
+// reported as a warning.
 //
-// Each call for a lock ends in one event: Acquired or GaveUp. Only calls with invalid arguments or to an already closed pool produce no event. Rarely, a lock is lost before its call can return it; then the call has an earlier Acquired event for that lock.
+// Each call for a lock ends in one event: Acquired or GaveUp. Only calls with invalid arguments or
+// to an already closed pool produce no event. Rarely, a lock is lost before its call can return it;
+// then the call has an earlier Acquired event for that lock.
 type Observer struct {
 	Acquired      func(Event) // a call got its lock
 	GaveUp        func(Event) // a call ended without a lock
@@ -44,22 +51,28 @@ type Observer struct {
 	Degraded      func(Event) // a held lock is on fewer nodes than before
 	Restored      func(Event) // a held lock is on all nodes (again)
 	Lost          func(Event) // ownership can no longer be proved; Err is Lock.Err
-	// Released is called when Unlock, Close or Handoff gives up a lock. Err matches ErrNotReleased if too few nodes confirmed the release.
+	// Released is called when Unlock, Close or Handoff gives up a lock. Err matches ErrNotReleased
+	// if too few nodes confirmed the release.
 	Released func(Event)
 	NodeLost func(Event) // a node stopped answering, and has no vote until it is back
 	NodeBack func(Event) // a node answers again, or accepts connections after a Warning
-	// VoteLost is called when a node has no vote: it restarted, failed over, lost its data, refuses writes, or must not vote at all. Err says which.
+	// VoteLost is called when a node has no vote: it restarted, failed over, lost its data, refuses
+	// writes, or must not vote at all. Err says which.
 	VoteLost func(Event)
 	VoteBack func(Event) // a node has its vote again
-	// ClockStepped is called when a node's clock, or the local clock if Node is empty, went wrong by more than the allowance.
+	// ClockStepped is called when a node's clock, or the local clock if Node is empty, went wrong
+	// by more than the allowance.
 	ClockStepped func(Event)
 	UndoPending  func(Event) // a node missed or refused releases, which the pool retries
-	// Warning reports a configuration that promises less than it seems to, a call that waits for an operator, or new connections that keep failing.
+	// Warning reports a configuration that promises less than it seems to, a call that waits for an
+	// operator, or new connections that keep failing.
 	Warning func(Event)
 
-	// Deprecated: Use VoteLost. NodeUnsteady gets the same events afterwards, with the name "node_unsteady".
+	// Deprecated: Use VoteLost. NodeUnsteady gets the same events afterwards, with the name
+	// "node_unsteady".
 	NodeUnsteady func(Event)
-	// Deprecated: Use VoteBack. NodeSteady gets the same events afterwards, with the name "node_steady".
+	// Deprecated: Use VoteBack. NodeSteady gets the same events afterwards, with the name
+	// "node_steady".
 	NodeSteady func(Event)
 }
 

@@ -87,8 +87,9 @@ type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
 // NewFunc is like NewUniversal, for a service that replaces its clients, for example with each IAM
 // token. You may close a replaced client.
 //
-// NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients must be of the same kind, and for the
-// same address and database. While a function fails, hangs or returns any other client, its node keeps its connections, but cannot replace them.
+// NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients
+// must be of the same kind, and for the same address and database. While a function fails, hangs or
+// returns any other client, its node keeps its connections, but cannot replace them.
 func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
@@ -129,8 +130,9 @@ func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	return target.FromURLs(nodes, o.prefix, o.votes)
 }
 
-// newPool checks the nodes and starts a pool. wrong is the error, if any, from turning the URLs or clients into nodes. The exported constructors must call newPool directly, because it finds their caller's source
-// line by stack depth.
+// newPool checks the nodes and starts a pool. wrong is the error, if any, from turning the URLs or
+// clients into nodes. The exported constructors must call newPool directly, because it finds their
+// caller's source line by stack depth.
 func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
 	if err := checkNodes(nodes, wrong, o); err != nil {
 		return nil, err
@@ -146,7 +148,8 @@ func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) 
 
 var errNoNodes = usageError("no nodes: give at least one, better five, independent Redis servers")
 
-// checkNodes returns an error if a pool with these options cannot have these nodes. wrong is as for newPool.
+// checkNodes returns an error if a pool with these options cannot have these nodes. wrong is as for
+// newPool.
 func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 	switch {
 	case wrong != nil:
@@ -156,7 +159,8 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
 		return errPollingOnCluster
 	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
-		// Without a restart guard, the servers do not record the clients' settings, so clients with different numbers of votes would go unnoticed, and not exclude each other.
+		// Without a restart guard, the servers do not record the clients' settings, so clients with
+		// different numbers of votes would go unnoticed, and not exclude each other.
 		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out WithClusterVotes, or votes= in its URL")
 	}
 	return nil
@@ -198,7 +202,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	return p
 }
 
-// votersPool implements voters.Pool: through it, the component that knows which nodes may vote calls back into the pool.
+// votersPool implements voters.Pool: through it, the component that knows which nodes may vote
+// calls back into the pool.
 type votersPool struct{ pool *Pool }
 
 func (h votersPool) Wake() { h.pool.nodes.Wake() }
@@ -209,7 +214,9 @@ func (h votersPool) IsIdle() bool {
 
 func (h votersPool) BeganToWait(i int) { h.pool.watchdog.renewToBridge(i) }
 
-// ClockMissed is called when the nodes' clocks show that the local clock was wrong. It advances that clock by the time for which it stood still, if any, and ends the locks that have expired meanwhile.
+// ClockMissed is called when the nodes' clocks show that the local clock was wrong. It advances
+// that clock by the time for which it stood still, if any, and ends the locks that have expired
+// meanwhile.
 func (h votersPool) ClockMissed(missed time.Duration) {
 	for _, n := range h.pool.nodes.All {
 		n.PutForward(missed)
@@ -231,8 +238,8 @@ var (
 	warnedOfSeveral sync.Map // set once register has warned
 )
 
-// register warns if the process has another open pool with the same nodes and key prefix. It warns only once,
-// because a program that makes a pool for each message makes thousands.
+// register warns if the process has another open pool with the same nodes and key prefix. It warns
+// only once, because a program that makes a pool for each message makes thousands.
 func (p *Pool) register(nodes []target.Target, at reason.CallSite) {
 	var servers []string
 	for _, t := range nodes {

@@ -12,9 +12,14 @@ import (
 	"github.com/redlock/redlock/internal/waiting"
 )
 
-// WithPermits makes the resource a semaphore: up to n callers hold it at once, across all processes. Lock, TryLock, Do and Lead take one permit, and Lock.Permit says which. n is from 1 to 1 024, and the name has at most 256 bytes.
+// WithPermits makes the resource a semaphore: up to n callers hold it at once, across all
+// processes. Lock, TryLock, Do and Lead take one permit, and Lock.Permit says which. n is from 1 to
+// 1 024, and the name has at most 256 bytes.
 //
-// A permit is a separate lock with its own fencing token, and the other options apply as to any lock. A permit does not exclude the holders of other permits, so package fencesql does not accept it. If clients disagree about n, the larger limit applies. A call without the option counts as n = 1: it takes permit 0, and leaves the other permits available.
+// A permit is a separate lock with its own fencing token, and the other options apply as to any
+// lock. A permit does not exclude the holders of other permits, so package fencesql does not accept
+// it. If clients disagree about n, the larger limit applies. A call without the option counts as n
+// = 1: it takes permit 0, and leaves the other permits available.
 //
 // The option is refused by MultiLock, MultiDo and RLock, and as a default of the pool.
 func WithPermits(n int) LockOption {
@@ -26,7 +31,8 @@ func WithPermits(n int) LockOption {
 	})
 }
 
-// Permit returns the number of the semaphore permit that l holds, from 0 to n-1. No other holder has the same number meanwhile. For other locks, Permit returns 0.
+// Permit returns the number of the semaphore permit that l holds, from 0 to n-1. No other holder
+// has the same number meanwhile. For other locks, Permit returns 0.
 func (l *Lock) Permit() int {
 	if l.isZero() {
 		return 0
@@ -69,7 +75,9 @@ func checkPermits(p *lease.Policy, name string) error {
 	return nil
 }
 
-// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts; internal/permit decides for which permit, and when. The waiting.Call inside waitingCall is unused.
+// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call
+// makes ordinary attempts; internal/permit decides for which permit, and when. The waiting.Call
+// inside waitingCall is unused.
 type permitCall struct {
 	*waitingCall
 	sem       *permit.Semaphore
@@ -86,12 +94,14 @@ func (p *Pool) tryPermit(ctx context.Context, c *lockCall) (*lease.Acquisition, 
 	return a, err
 }
 
-// awaitPermit waits for any permit of a semaphore, until ctx or WithMaxWait ends or the pool is closed.
+// awaitPermit waits for any permit of a semaphore, until ctx or WithMaxWait ends or the pool is
+// closed.
 func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisition, error) {
 	s := permitCall{waitingCall: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
 	defer s.sem.Close()
 
-	// 1. Join the local queue of calls that wait for the semaphore. If no call waits there, look for a free permit first.
+	// 1. Join the local queue of calls that wait for the semaphore. If no call waits there, look
+	// for a free permit first.
 	inLine := &permit.Call{Since: w.since, Fair: w.Fair, Stop: w.stop}
 	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
@@ -119,12 +129,14 @@ func (s *permitCall) try(ctx context.Context) (*lease.Acquisition, error) {
 	return a, s.searchError(ctx, err)
 }
 
-// search tries permits until one is not taken; effort limits its scans for free permits. It returns the result of the last attempt, and sets s.mayBeFree if a permit may have been missed.
+// search tries permits until one is not taken; effort limits its scans for free permits. It returns
+// the result of the last attempt, and sets s.mayBeFree if a permit may have been missed.
 func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease.Acquisition, err error) {
 	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
 		if s.Fair {
-			// If the key has expired, the nodes have not yet reserved it for their first waiter. Have them do so now, or this call would jump the queue.
+			// If the key has expired, the nodes have not yet reserved it for their first waiter.
+			// Have them do so now, or this call would jump the queue.
 			for node := range s.pool.nodes.All {
 				s.pool.nodes.PassOn(node, s.Keys(), protocol.Action{})
 			}
@@ -135,7 +147,8 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	}
 	s.mayBeFree = !s.sem.Search(ctx, s.stop, effort, try)
 
-	// A scan does not show who owns a key. A permit that this pool has failed to release looks taken, and only an acquire frees it, so try those too.
+	// A scan does not show who owns a key. A permit that this pool has failed to release looks
+	// taken, and only an acquire frees it, so try those too.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
 			if s.mayBeFree = s.mayBeFree || ctx.Err() != nil; s.mayBeFree || !try(i) {
@@ -146,7 +159,8 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	return a, err
 }
 
-// abandoned returns the permits that may look taken only because this pool's releases are still pending.
+// abandoned returns the permits that may look taken only because this pool's releases are still
+// pending.
 func (s *permitCall) abandoned() (permits []int) {
 	for _, key := range s.pool.nodes.Abandoned() {
 		name, i := permit.Parse(strings.TrimPrefix(key, string(s.pool.voters.Keys)))
@@ -162,7 +176,8 @@ func (s *permitCall) aimAt(i int, t lease.Ticket) {
 	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.pool.voters.Keys)
 }
 
-// searchError converts the error of a search to the call's error. After Shutdown it returns ErrClosed, because an interrupted search says nothing about the permits.
+// searchError converts the error of a search to the call's error. After Shutdown it returns
+// ErrClosed, because an interrupted search says nothing about the permits.
 func (s *permitCall) searchError(ctx context.Context, err error) error {
 	failed, ok := err.(*QuorumError)
 	if !ok {
@@ -176,7 +191,8 @@ func (s *permitCall) searchError(ctx context.Context, err error) error {
 	return s.ofSemaphore(failed.withContext(ctx.Err()))
 }
 
-// ofSemaphore turns the denial of one permit into an error for the whole semaphore, where ErrHeld promises that no permit was free.
+// ofSemaphore turns the denial of one permit into an error for the whole semaphore, where ErrHeld
+// promises that no permit was free.
 func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	switch {
 	case e.verdict != ErrHeld:
@@ -188,7 +204,8 @@ func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	return e
 }
 
-// acquireInTurn waits in the local queue of calls for the semaphore. Whenever the queue assigns the call a permit that may be free (a turn), the call tries that permit.
+// acquireInTurn waits in the local queue of calls for the semaphore. Whenever the queue assigns the
+// call a permit that may be free (a turn), the call tries that permit.
 func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	limited, cancel := s.wait.limit(ctx, s.pool.clock.Mono().Sub(s.since))
 	defer cancel()
@@ -220,7 +237,8 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 	}
 }
 
-// refused reports a failed attempt. Its result tells the local queue of waiting calls when the permit expires, or how long to pause if nodes failed.
+// refused reports a failed attempt. Its result tells the local queue of waiting calls when the
+// permit expires, or how long to pause if nodes failed.
 func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	s.pool.noteFailure(&s.lockCall, failed)
 	s.reportDenied(failed)
@@ -230,10 +248,13 @@ func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	return permit.Result{Outcome: permit.Failed, Why: failed, Pause: s.pause(failed)}
 }
 
-// giveUp ends a call whose ctx or WithMaxWait has run out. WithMaxWait promises to take a free permit, so a call whose ctx is still alive makes a last, thorough search unless it knows that no permit is free.
+// giveUp ends a call whose ctx or WithMaxWait has run out. WithMaxWait promises to take a free
+// permit, so a call whose ctx is still alive makes a last, thorough search unless it knows that no
+// permit is free.
 func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	known := s.knownFrom(inLine.Last(), nil)
-	// The local queue's last ErrHeld is about one permit. Another may be free if nodes have failed since, or if the queue has learned nothing since an inconclusive search.
+	// The local queue's last ErrHeld is about one permit. Another may be free if nodes have failed
+	// since, or if the queue has learned nothing since an inconclusive search.
 	outdated := known.verdict == ErrHeld && (inLine.FollowsFailure() || s.mayBeFree && !inLine.IsSettled())
 	inLine.Leave()
 	if (s.mayBeFree || outdated) && ctx.Err() == nil {
@@ -241,7 +262,8 @@ func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Ac
 		s.pool.report.denied(err, &s.lockCall)
 		return a, err
 	}
-	// Keep an ErrHeld that is not outdated, even if other callers only beat this one to every free permit: the semaphore is busy, and nothing has failed.
+	// Keep an ErrHeld that is not outdated, even if other callers only beat this one to every free
+	// permit: the semaphore is busy, and nothing has failed.
 	s.mayBeFree = outdated
 	e := s.ofSemaphore(known.withContext(ctx.Err()))
 	if s.attempt == 1 { // every failed call reports at least one denial
@@ -250,7 +272,8 @@ func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Ac
 	return nil, e
 }
 
-// permitNames returns the resource and the key of permit i. Callers see the semaphore's name; only the key tells the permits apart.
+// permitNames returns the resource and the key of permit i. Callers see the semaphore's name; only
+// the key tells the permits apart.
 func permitNames(semaphore string, i int, keyspace protocol.Keyspace) lease.Names {
 	return lease.Names{semaphore, keyspace.Lock(permit.Name(semaphore, i))}
 }

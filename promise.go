@@ -17,18 +17,23 @@ type promise struct {
 // promiseKey is the context key of the innermost promise. Each pool has its own key.
 type promiseKey struct{ pool *Pool }
 
-// promiseIn returns the innermost WithRunToCompletion function of this pool from whose ctx this ctx derives; nil if there is none.
+// promiseIn returns the innermost WithRunToCompletion function of this pool from whose ctx this ctx
+// derives; nil if there is none.
 func (p *Pool) promiseIn(ctx context.Context) *promise {
 	found, _ := ctx.Value(promiseKey{p}).(*promise)
 	return found
 }
 
-// promise lets fn, a function under WithRunToCompletion, take further locks during Shutdown. It marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. The caller must run the returned wrapper of fn, which makes Shutdown wait, and ends the exemption when fn returns.
+// promise lets fn, a function under WithRunToCompletion, take further locks during Shutdown. It
+// marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. The caller must
+// run the returned wrapper of fn, which makes Shutdown wait, and ends the exemption when fn
+// returns.
 func (l *Lock) promise(fn func(context.Context) error) func(context.Context) error {
 	p := l.pool
 	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
 	if p.life.IsDraining() && !made.outer.isOpen() && l.isReentrant() {
-		// Shutdown has begun, and admitted this call only because it is reentrant. If such calls got the exemption, a loop of them could delay Shutdown for ever.
+		// Shutdown has begun, and admitted this call only because it is reentrant. If such calls
+		// got the exemption, a loop of them could delay Shutdown for ever.
 		return fn
 	}
 	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
@@ -40,7 +45,8 @@ func (l *Lock) promise(fn func(context.Context) error) func(context.Context) err
 	}
 }
 
-// isOpen reports whether pr's WithRunToCompletion function, or an enclosing one, is still running. If so, its calls get locks during Shutdown.
+// isOpen reports whether pr's WithRunToCompletion function, or an enclosing one, is still running.
+// If so, its calls get locks during Shutdown.
 func (pr *promise) isOpen() bool {
 	for ; pr != nil; pr = pr.outer {
 		select {

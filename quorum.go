@@ -11,19 +11,22 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Quorum says how many of N nodes must grant an acquire. Renewals need a majority, whatever the acquire needed.
+// Quorum says how many of N nodes must grant an acquire. Renewals need a majority, whatever the
+// acquire needed.
 type Quorum int
 
 const (
 	// Majority, the default, is more than half: 3 of 5, 3 of 4.
 	Majority Quorum = 0
-	// All needs every node. That gives a lock the highest margin (see Lock.Margin), but one node that is down stops all new locks.
+	// All needs every node. That gives a lock the highest margin (see Lock.Margin), but one node
+	// that is down stops all new locks.
 	All Quorum = -1
 
 	invalidQuorum Quorum = -2
 )
 
-// AtLeast needs k nodes. New and Open return an error if k is below a majority, or above the number of nodes.
+// AtLeast needs k nodes. New and Open return an error if k is below a majority, or above the number
+// of nodes.
 func AtLeast(k int) Quorum {
 	if k <= 0 {
 		return invalidQuorum
@@ -49,8 +52,10 @@ func (q Quorum) of(n int) (int, error) {
 	return k, nil
 }
 
-// acquire makes one attempt to take a lock on all nodes in parallel. If the attempt fails, its keys are released in the background, on every node that may have set them. acquire also returns the attempt's first round, or
-// nil if no node was asked. Closing stop fails the attempt with ErrClosed.
+// acquire makes one attempt to take a lock on all nodes in parallel. If the attempt fails, its keys
+// are released in the background, on every node that may have set them. acquire also returns the
+// attempt's first round, or nil if no node was asked. Closing stop fails the attempt with
+// ErrClosed.
 func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct{}) (*lease.Acquisition, *lease.Round, error) {
 	p.nodes.Connect(ctx, stop)
 	if err := p.checkMayAcquire(spec); err != nil {
@@ -62,7 +67,8 @@ func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct
 }
 
 // checkMayAcquire returns an error if the pool must not take new locks now, however the nodes would
-// vote: after a fault of the local clock, which measures validity, or while clients with other settings may hold locks.
+// vote: after a fault of the local clock, which measures validity, or while clients with other
+// settings may hold locks.
 func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 	if clockPause := p.voters.OwnClockPause(); clockPause > 0 {
 		err := p.explain.noQuorum(spec.Resources(), "")
@@ -79,7 +85,8 @@ func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 }
 
 // isQuarantined reports whether an acquire must fail because clients with other settings, whose
-// quorums need not overlap with ours, may still hold locks. In a handoff, predecessor is the owner token whose keys the acquire takes over. That makes no new lock, and is exempt.
+// quorums need not overlap with ours, may still hold locks. In a handoff, predecessor is the owner
+// token whose keys the acquire takes over. That makes no new lock, and is exempt.
 func (p *Pool) isQuarantined(predecessor string) bool {
 	return predecessor == "" && p.voters.Quarantine() > 0
 }
@@ -106,14 +113,16 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	a, predecessor := r.Acquisition, r.From
 	gaveUp := p.await(ctx, r, stop)
 
-	// 2. Agree on a fencing token. If too few nodes answered the same number, another round raises their counters, so that the next owner gets a higher token.
+	// 2. Agree on a fencing token. If too few nodes answered the same number, another round raises
+	// their counters, so that the next owner gets a higher token.
 	if raise := r.SettleFence(); raise != nil {
 		p.report.counters.raised.Add(1)
 		r = p.ask(raise)
 		gaveUp = p.await(ctx, r, stop)
 	}
 
-	// 3. For WithOnce, make the keys last for its whole duration (the hold). Without that, the attempt fails even if it won the vote.
+	// 3. For WithOnce, make the keys last for its whole duration (the hold). Without that, the
+	// attempt fails even if it won the vote.
 	holdIsMissing := a.Once
 	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
 		r, gaveUp = p.storeOnce(ctx, a, stop)
@@ -125,7 +134,8 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 		return nil, gaveUp
 	}
 
-	// 4. The lock is ours if the last round was won, and TTL - elapsed - drift is still positive (clockdrift.go).
+	// 4. The lock is ours if the last round was won, and TTL - elapsed - drift is still positive
+	// (clockdrift.go).
 	failure, e := r.Take(!holdIsMissing && !p.isQuarantined(predecessor))
 	if failure == nil {
 		return a, nil
@@ -143,21 +153,24 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	return nil, err
 }
 
-// startRelease sends the release of an ended acquisition to every node that may ever have had its keys, and returns the round without waiting. A node that has not answered may still apply the acquire, so the transport repeats the
-// release until the acquire is too old to be applied.
+// startRelease sends the release of an ended acquisition to every node that may ever have had its
+// keys, and returns the round without waiting. A node that has not answered may still apply the
+// acquire, so the transport repeats the release until the acquire is too old to be applied.
 //
-// done, if not nil, is closed once a quorum of nodes is free of the lock's keys, which lets the next owner in, or
-// once such a quorum is out of reach.
+// done, if not nil, is closed once a quorum of nodes is free of the lock's keys, which lets the
+// next owner in, or once such a quorum is out of reach.
 func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Round {
 	p.nodes.Use(p.clock.Mono())
 	r, queues := a.Release()
-	// Stop watching a lock that was held or handed off. In any other case the watchdog never had the lock, or an earlier release has removed it.
+	// Stop watching a lock that was held or handed off. In any other case the watchdog never had
+	// the lock, or an earlier release has removed it.
 	if queues.WasHeld || a.Mode == lease.InTransit {
 		p.watchdog.locks.Remove(a)
 	}
 	signalVerdict(r, done)
 
-	// A release also carries an action on the nodes' queues of waiters, such as to join or leave. Nodes that the release skips may need that action too, and get it through PassOn.
+	// A release also carries an action on the nodes' queues of waiters, such as to join or leave.
+	// Nodes that the release skips may need that action too, and get it through PassOn.
 	requests := p.newRequests()
 	send := func(action protocol.Action) {
 		r.Next = action
@@ -180,7 +193,9 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 	return r
 }
 
-// finishRelease waits for the first release of a held lock, and returns awaitRelease's error. It emits released, the event that the caller has prepared, unless the answers show that the lock had been lost: then it reports the loss.
+// finishRelease waits for the first release of a held lock, and returns awaitRelease's error. It
+// emits released, the event that the caller has prepared, unless the answers show that the lock had
+// been lost: then it reports the loss.
 func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{}) error {
 	released.Granted, released.Err = p.awaitRelease(r, stop)
 	if errors.Is(released.Err, ErrLost) {
@@ -191,8 +206,9 @@ func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{
 	return released.Err
 }
 
-// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are free of the lock's keys. The error says why too few are free, or that the lock had been lost. There is
-// no ctx parameter, because callers often unlock after their ctx has ended.
+// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are
+// free of the lock's keys. The error says why too few are free, or that the lock had been lost.
+// There is no ctx parameter, because callers often unlock after their ctx has ended.
 func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err error) {
 	_ = p.await(context.Background(), r, stop)
 	result := r.FinishRelease()
@@ -202,8 +218,9 @@ func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err
 	return result.Free, result.Lost
 }
 
-// carryOut performs the actions e that package lease, which does no I/O itself, has requested for a. carryOut never blocks, so the
-// nodes' goroutines can call it. It returns the release round, if it started one.
+// carryOut performs the actions e that package lease, which does no I/O itself, has requested for
+// a. carryOut never blocks, so the nodes' goroutines can call it. It returns the release round, if
+// it started one.
 func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.Round) {
 	// 1. Effects on the acquisition.
 	if e.Release {

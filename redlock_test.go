@@ -98,8 +98,8 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 	})
 }
 
-// Where few nodes can be reached, their clocks are believed against our own and may be wrong: what is to be undone elsewhere is
-// not taken for run out.
+// Where few nodes can be reached, their clocks are believed against our own and may be wrong: what
+// is to be undone elsewhere is not taken for run out.
 func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps := fakepool.NewPeers(t, 5)

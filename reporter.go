@@ -75,7 +75,8 @@ const (
 	stuckWarnEvery = time.Minute
 )
 
-// warnIfStuck warns if a call is waiting for something that neither an Unlock nor the end of a restart delay will fix. The caller itself may never see an error.
+// warnIfStuck warns if a call is waiting for something that neither an Unlock nor the end of a
+// restart delay will fix. The caller itself may never see an error.
 func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	now := r.clock.Mono()
 	waited := now.Sub(c.since)

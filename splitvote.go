@@ -13,8 +13,9 @@ import (
 // quorum. If all returned ErrHeld, nobody would do the work. If all retried at once, they would
 // split the vote again.
 //
-// So the calls release their keys, and retry by a timetable. A denial names the owner token in the way, which includes when its attempt began. So the calls agree on a leader without talking: the call with the latest token. A step is about a
-// round trip:
+// So the calls release their keys, and retry by a timetable. A denial names the owner token in the
+// way, which includes when its attempt began. So the calls agree on a leader without talking: the
+// call with the latest token. A step is about a round trip:
 //
 //	step        0          1          2          3          4          5          6
 //	leader      releases   asks       has won ................................... returns
@@ -48,9 +49,12 @@ type tiebreak struct {
 	behind  *QuorumError    // the last refusal, if a rival was the leader after it
 }
 
-// awaitTurn handles a failed round r in which simultaneous callers may have split the nodes' votes. The callers retry in turn: first the one with the latest owner token (the leader), then the followers. awaitTurn returns nil when it is our turn, or else the call's final error.
+// awaitTurn handles a failed round r in which simultaneous callers may have split the nodes' votes.
+// The callers retry in turn: first the one with the latest owner token (the leader), then the
+// followers. awaitTurn returns nil when it is our turn, or else the call's final error.
 func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *QuorumError) error {
-	// 1. Return at once if the lock is simply held, or keeps changing owners. If ctx cut r short, the previous refusal is the better error.
+	// 1. Return at once if the lock is simply held, or keeps changing owners. If ctx cut r short,
+	// the previous refusal is the better error.
 	if ctx.Err() != nil && r.Verdict() != lease.Refused && t.behind != nil {
 		return t.behind.withContext(ctx.Err())
 	}
@@ -63,8 +67,8 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 		return t.pool.withLateDenials(r, failed)
 	}
 
-	// 2. Pause until our turn, unless a retry is hopeless or the time for retries is over. Meanwhile the rivals' releases and r's
-	// remaining answers arrive.
+	// 2. Pause until our turn, unless a retry is hopeless or the time for retries is over.
+	// Meanwhile the rivals' releases and r's remaining answers arrive.
 	t.beginTimetable(r)
 	again := c.Outcome() != lease.VoteHopeless && t.splitAt < t.giveUp && t.pauseUntil(ctx, leaderAsks*t.step)
 	if c = r.Contest(); again && c.Outcome() != lease.VoteFinal && !c.IsLedBy(r.Token) {
@@ -95,7 +99,9 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 	return failed.withContext(ctx.Err()).withoutWinner()
 }
 
-// beginTimetable starts the schedule by which callers retry after a split vote. Its unit, the step, is a round trip at first, and doubles with each split up to a limit, because rivals may be busy or farther from the nodes. The first split also sets when to give up.
+// beginTimetable starts the schedule by which callers retry after a split vote. Its unit, the step,
+// is a round trip at first, and doubles with each split up to a limit, because rivals may be busy
+// or farther from the nodes. The first split also sets when to give up.
 func (t *tiebreak) beginTimetable(r *lease.Round) {
 	t.splitAt = t.pool.clock.Mono()
 	trip, unit := t.pool.nodes.RoundTrip(), t.pool.retryUnit(r)
@@ -106,8 +112,10 @@ func (t *tiebreak) beginTimetable(r *lease.Round) {
 	}
 }
 
-// awaitFollowers delays the winner of a split vote until the losers have retried. Otherwise a short job could be over by then, and a loser would run it again. The delay is at most a tenth of the remaining validity and a quarter of ctx's remaining time. Without a split
-// vote it returns at once.
+// awaitFollowers delays the winner of a split vote until the losers have retried. Otherwise a short
+// job could be over by then, and a loser would run it again. The delay is at most a tenth of the
+// remaining validity and a quarter of ctx's remaining time. Without a split vote it returns at
+// once.
 func (t *tiebreak) awaitFollowers(ctx context.Context, a *lease.Acquisition) {
 	if t.step == 0 {
 		return
@@ -120,7 +128,8 @@ func (t *tiebreak) awaitFollowers(ctx context.Context, a *lease.Acquisition) {
 	t.pauseUntil(ctx, min(winnerReturns*t.step, now.Mono.Sub(t.splitAt)+spare))
 }
 
-// pauseUntil waits until d after the latest split vote. It returns false if ctx ends or the pool stops first.
+// pauseUntil waits until d after the latest split vote. It returns false if ctx ends or the pool
+// stops first.
 func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(t.splitAt.Add(d).Sub(t.pool.clock.Mono())):

@@ -7,7 +7,9 @@ import (
 
 // Stats returns the pool's counters. It never waits for a node.
 //
-// A pool that has been idle for a minute disconnects, and notices no new fault until its next use. But a call of Stats that shows a dead or unsuitable server counts as a use, so monitoring follows the fault until it is fixed.
+// A pool that has been idle for a minute disconnects, and notices no new fault until its next use.
+// But a call of Stats that shows a dead or unsuitable server counts as a use, so monitoring follows
+// the fault until it is fixed.
 func (p *Pool) Stats() Stats {
 	c := &p.report.counters
 	s := Stats{
@@ -49,7 +51,8 @@ type Stats struct {
 
 	Held     int // locks held now, plus minimum holds still renewed after Unlock
 	Degraded int // held locks that are not on all nodes; see Lock.Margin
-	// OldestHold is the age of the oldest lock that is neither unlocked nor lost, except for locks of Lead. Hung work shows here.
+	// OldestHold is the age of the oldest lock that is neither unlocked nor lost, except for locks
+	// of Lead. Hung work shows here.
 	OldestHold  time.Duration
 	Waiting     int           // Lock, RLock and MultiLock calls under way
 	MaxLateness time.Duration // the worst delay in starting a renewal

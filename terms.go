@@ -11,7 +11,9 @@ import (
 // This file computes the terms (TTL, validity and time limits) for WithLease, and the limits of
 // WithGrace. Both build on clockdrift.go.
 
-// leaseTerms returns the terms of WithLease(d). No TTL may exceed the restart guard, so a longer lease gets confirmedFor as its TTL, and is renewed until d is over. Any other lease is fixed: its TTL is d, and it is not renewed.
+// leaseTerms returns the terms of WithLease(d). No TTL may exceed the restart guard, so a longer
+// lease gets confirmedFor as its TTL, and is renewed until d is over. Any other lease is fixed: its
+// TTL is d, and it is not renewed.
 func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.Terms {
 	t := lease.Terms{TTL: wholeMillis(d), Fixed: true, ConfirmedFor: confirmedFor}
 	if guard > 0 && d > guard {
@@ -21,7 +23,8 @@ func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.T
 	return t
 }
 
-// resizedTerms returns the TTL, validity and lease of a lock after ExtendFor(d), or an error if d does not fit the lock. hold is the time left of WithMinHold.
+// resizedTerms returns the TTL, validity and lease of a lock after ExtendFor(d), or an error if d
+// does not fit the lock. hold is the time left of WithMinHold.
 func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time.Duration, drift clock.Drift) (lease.Terms, error) {
 	t := leaseTerms(d, present.ConfirmedFor, guard, drift)
 	if !t.Fixed && t.TTL < present.TTL { // a longer lease must not shorten the validity
@@ -46,7 +49,9 @@ func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time
 // leaderGrace is the longest default grace of Lead.
 const leaderGrace = 5 * time.Second
 
-// graceFor returns how long before the lock's deadline its work is told to stop: WithGrace, or the default of Lead. The grace must leave time to work before the lock ends (limit), and time to renew the lock (most).
+// graceFor returns how long before the lock's deadline its work is told to stop: WithGrace, or the
+// default of Lead. The grace must leave time to work before the lock ends (limit), and time to
+// renew the lock (most).
 func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
 	limit, most := cmp.Or(t.MaxHold, t.LongLease, clock.Forever), longestGrace(t.TTL, t.Validity)
 	if t.Fixed {

@@ -9,8 +9,11 @@ import (
 	"github.com/redlock/redlock/internal/txscope"
 )
 
-// noteInTransaction records that l, which may be nil, was taken inside a fencesql transaction. Such a lock is usually released before the commit, so the next owner could read old data, and an update could be lost. The transaction therefore reports a mistake unless it claims l with Store.Claim. Read locks and permits,
-// which exclude no other writer, and reentrant handles are exempt.
+// noteInTransaction records that l, which may be nil, was taken inside a fencesql transaction. Such
+// a lock is usually released before the commit, so the next owner could read old data, and an
+// update could be lost. The transaction therefore reports a mistake unless it claims l with
+// Store.Claim. Read locks and permits, which exclude no other writer, and reentrant handles are
+// exempt.
 func noteInTransaction(ctx context.Context, l *Lock) {
 	if l == nil || FromContext(ctx) == nil || l.Reads() || l.Permits() > 0 {
 		return

@@ -44,8 +44,8 @@ func (w *watchdog) watch(a *lease.Acquisition) {
 // schedule enters the lock's next due time in the agenda.
 func (w *watchdog) schedule(a *lease.Acquisition) { w.locks.Set(a, a.NextDue()) }
 
-// run is the watchdog's goroutine: it renews or ends the locks that are due, until stop is closed. It never waits for a node, so a
-// slow node delays no renewal.
+// run is the watchdog's goroutine: it renews or ends the locks that are due, until stop is closed.
+// It never waits for a node, so a slow node delays no renewal.
 func (w *watchdog) run() {
 	var due []*lease.Acquisition
 	var slack time.Duration
@@ -71,7 +71,8 @@ func (w *watchdog) now() clock.Instant { return w.pool.clock.Now() }
 // attend ends or renews a lock that is due. It starts a renewal up to slack early, so that many
 // renewals share a batch.
 func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
-	// 1. End the lock at its deadline, whether or not any node answers. Release an unlocked lock when its minimum hold is over.
+	// 1. End the lock at its deadline, whether or not any node answers. Release an unlocked lock
+	// when its minimum hold is over.
 	p := w.pool
 	isHeld := p.checkDeadline(a)
 	if w.releaseUnkept(a) {
@@ -103,7 +104,9 @@ func (p *Pool) checkDeadline(a *lease.Acquisition) bool {
 	return isHeld
 }
 
-// releaseUnkept releases a lock in the background, and returns true, unless an open handle, a minimum hold or a handoff still keeps the lock. The handles of a lost lock keep it only for a limited time; see lease.Acquisition.EndIfUnkept.
+// releaseUnkept releases a lock in the background, and returns true, unless an open handle, a
+// minimum hold or a handoff still keeps the lock. The handles of a lost lock keep it only for a
+// limited time; see lease.Acquisition.EndIfUnkept.
 func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
 	p := w.pool
 	p.unlocking.RLock()
@@ -119,9 +122,10 @@ func (p *Pool) awaitRenewal(ctx context.Context, r *lease.Round, stop <-chan str
 	return p.finishRenewal(r, p.await(ctx, r, stop))
 }
 
-// finishRenewal applies and reports the outcome of the renewal r, and returns an error if the renewal
-// failed. gaveUp is await's error if the caller stopped waiting. For the watchdog's renewals,
-// finishRenewal runs in the goroutine that decided the round, and schedules the next renewal.
+// finishRenewal applies and reports the outcome of the renewal r, and returns an error if the
+// renewal failed. gaveUp is await's error if the caller stopped waiting. For the watchdog's
+// renewals, finishRenewal runs in the goroutine that decided the round, and schedules the next
+// renewal.
 func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 	p.checkDeadline(r.Acquisition) // a renewal confirmed after the deadline is ignored
 	result, e := r.FinishRenewal(gaveUp != nil)
@@ -147,8 +151,8 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 	return cmp.Or(result.Cause, err)
 }
 
-// recheck handles a jump of the local clock, as after a suspend: it ends expired locks, and has those with little
-// validity left renewed at once.
+// recheck handles a jump of the local clock, as after a suspend: it ends expired locks, and has
+// those with little validity left renewed at once.
 func (w *watchdog) recheck() {
 	for _, a := range w.locks.All() {
 		w.pool.checkDeadline(a)
@@ -156,15 +160,19 @@ func (w *watchdog) recheck() {
 	}
 }
 
-// renewToBridge schedules early renewals when node i has no vote because it may have restarted. Such a node still counts for the renewal of a lock that it confirmed recently (bridging, rule 10 of the safety page), so that held locks survive a rolling restart. By the next regular renewal, that confirmation might be too old.
+// renewToBridge schedules early renewals when node i has no vote because it may have restarted.
+// Such a node still counts for the renewal of a lock that it confirmed recently (bridging, rule 10
+// of the safety page), so that held locks survive a rolling restart. By the next regular renewal,
+// that confirmation might be too old.
 func (w *watchdog) renewToBridge(i int) {
 	for _, a := range w.locks.All() {
 		w.pool.carryOut(a, a.RenewToBridge(i))
 	}
 }
 
-// warnIfDropped warns if a held lock's handle was garbage collected without Unlock. Locks record their source line only after the first leak, so the first warning names no line. After that, each line is reported once. The lock is still renewed, because its work may go
-// on without the handle.
+// warnIfDropped warns if a held lock's handle was garbage collected without Unlock. Locks record
+// their source line only after the first leak, so the first warning names no line. After that, each
+// line is reported once. The lock is still renewed, because its work may go on without the handle.
 func (w *watchdog) warnIfDropped(a *lease.Acquisition) {
 	line, dropped := a.FindDropped()
 	if !dropped {

@@ -51,9 +51,16 @@ func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx cont
 // firstPause is the upper bound of Lead's first pause before it campaigns again.
 const firstPause = time.Second
 
-// Lead runs a leader election: of all processes that call Lead with this name, one at a time runs fn. Lead waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same errors. fn should work until its ctx ends. If fn returns earlier, even with an error, Lead releases the lock and returns fn's result. When the caller's ctx ends or [Pool.Shutdown] is called, Lead ends fn's ctx and returns fn's result.
+// Lead runs a leader election: of all processes that call Lead with this name, one at a time runs
+// fn. Lead waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same
+// errors. fn should work until its ctx ends. If fn returns earlier, even with an error, Lead
+// releases the lock and returns fn's result. When the caller's ctx ends or [Pool.Shutdown] is
+// called, Lead ends fn's ctx and returns fn's result.
 //
-// If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the lock does, so that fn can stop before another process leads. For Lead, [WithGrace] defaults to a third of the TTL or of WithMaxHold, and at most 5 s; a lease has no default grace. After a grace period, or any other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
+// If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
+// lock does, so that fn can stop before another process leads. For Lead, [WithGrace] defaults to a
+// third of the TTL or of WithMaxHold, and at most 5 s; a lease has no default grace. After a grace
+// period, or any other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
 //
 // Each run of fn has a higher fencing token, FromContext(ctx).Fence(). Send it with each write.
 //
@@ -72,7 +79,8 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	opts = append(slices.Clip(opts), forLeading)
 	var result error // of the last run of fn
 	hasLed := false  // once true, no error may claim that fn never ran
-	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last error takes precedence, and so does a nil result if ctx has ended or the pool is closed.
+	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last
+	// error takes precedence, and so does a nil result if ctx has ended or the pool is closed.
 	unlessLed := func(err error) error {
 		switch {
 		case !hasLed:
@@ -114,7 +122,10 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	}
 }
 
-// Do runs fn under a lock that you already hold, and returns fn's error as Pool.Do does. fn gets the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock, and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns Err without running fn.
+// Do runs fn under a lock that you already hold, and returns fn's error as Pool.Do does. fn gets
+// the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock,
+// and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns
+// Err without running fn.
 func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {
 		return err
@@ -123,7 +134,8 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	return l.watchWork(l.Context(), fn)
 }
 
-// runUnder runs the function of Do or MultiDo, and unlocks. With WithRunToCompletion, l.promise lets fn take further locks during Shutdown.
+// runUnder runs the function of Do or MultiDo, and unlocks. With WithRunToCompletion, l.promise
+// lets fn take further locks during Shutdown.
 func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
 	defer l.warnOfDefaultMaxHold(opts)
 	if p.opts.runsToCompletion(opts) {
@@ -133,13 +145,15 @@ func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Contex
 	return l.runForCaller(ctx, fn)
 }
 
-// runsToCompletion returns whether WithRunToCompletion applies to a call with opts, which must be valid.
+// runsToCompletion returns whether WithRunToCompletion applies to a call with opts, which must be
+// valid.
 func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
 	l, _ := o.merge(opts)
 	return l.toCompletion
 }
 
-// runForCaller runs fn under l, lets the caller's ctx cancel it, and unlocks. It warns if fn fails after ctx has ended, because a cancelled write may land after the unlock.
+// runForCaller runs fn under l, lets the caller's ctx cancel it, and unlocks. It warns if fn fails
+// after ctx has ended, because a cancelled write may land after the unlock.
 func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
 	return l.run(ctx, func(work context.Context) error {
 		err := fn(work)
@@ -150,7 +164,9 @@ func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) er
 	})
 }
 
-// runToCompletion runs fn under l, does not let the caller's ctx cancel it, and unlocks. The loss of an enclosing lock, one that ctx carries, still cancels fn. That lock's grace period (WithGrace) does not, because it is the time for fn to finish.
+// runToCompletion runs fn under l, does not let the caller's ctx cancel it, and unlocks. The loss
+// of an enclosing lock, one that ctx carries, still cancels fn. That lock's grace period
+// (WithGrace) does not, because it is the time for fn to finish.
 func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
 	work, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
@@ -167,7 +183,9 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 	return l.run(work, fn)
 }
 
-// awaitLoss waits to see whether a lock whose Context has ended is really lost, because Unlock and WithGrace also end the Context. It returns an error once the lock is lost or its pool is closed, and nil if the lock was unlocked or stop is closed.
+// awaitLoss waits to see whether a lock whose Context has ended is really lost, because Unlock and
+// WithGrace also end the Context. It returns an error once the lock is lost or its pool is closed,
+// and nil if the lock was unlocked or stop is closed.
 func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	select {
 	case <-l.pool.life.Closing():
@@ -195,11 +213,13 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 	}
 	defer func() {
 		l.pool.checkDeadline(l.acquisition())
-		// End the handle. The unlock follows in endWork, once no function runs under l (see Lock.Do).
+		// End the handle. The unlock follows in endWork, once no function runs under l (see
+		// Lock.Do).
 		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	// Bind has inner cancelled under the lock's mutex, and a cancellation calls methods of the parent ctx. This extra layer keeps the caller's implementation of ctx from running there.
+	// Bind has inner cancelled under the lock's mutex, and a cancellation calls methods of the
+	// parent ctx. This extra layer keeps the caller's implementation of ctx from running there.
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
@@ -208,7 +228,8 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 	return l.watchWork(inner, fn)
 }
 
-// watchWork calls fn, and warns if fn is still running a TTL after ctx has ended. Nothing can stop fn, so its lock is still renewed.
+// watchWork calls fn, and warns if fn is still running a TTL after ctx has ended. Nothing can stop
+// fn, so its lock is still renewed.
 func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error) error {
 	returned := make(chan struct{})
 	defer close(returned)
@@ -224,14 +245,17 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 	return fn(ctx)
 }
 
-// warnOfCut warns, once per pool, that Do is unlocking while a write of the cancelled work may still be in flight.
+// warnOfCut warns, once per pool, that Do is unlocking while a write of the cancelled work may
+// still be in flight.
 func (l *Lock) warnOfCut() {
 	l.pool.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
 		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
 		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
 }
 
-// warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the function of a Do or Lead whose opts set no limit of their own. A default that is meant for short work also cuts leaders and long jobs short. Lead and Do warn once each, so that neither hides the other.
+// warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the function of a Do or
+// Lead whose opts set no limit of their own. A default that is meant for short work also cuts
+// leaders and long jobs short. Lead and Do warn once each, so that neither hides the other.
 func (l *Lock) warnOfDefaultMaxHold(opts []LockOption) {
 	limit := l.pool.opts.lock.maxHold
 	if limit == 0 {
@@ -254,7 +278,8 @@ func (l *Lock) warning(err error) Event {
 	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
-// beginWork records that a function runs under l, so that Pool.Close does not release the lock meanwhile. If l has ended, beginWork returns l.Err instead.
+// beginWork records that a function runs under l, so that Pool.Close does not release the lock
+// meanwhile. If l has ended, beginWork returns l.Err instead.
 func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
@@ -263,7 +288,9 @@ func (l *Lock) beginWork() error {
 	return l.handle.BeginWork()
 }
 
-// endWork records that a function under l has returned result. If l is retired (ended, but not yet unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was lost, or if the function failed after WithGrace had ended its ctx.
+// endWork records that a function under l has returned result. If l is retired (ended, but not yet
+// unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was
+// lost, or if the function failed after WithGrace had ended its ctx.
 func (l *Lock) endWork(result error) (ended error) {
 	if l.handle.EndWork() {
 		ended = l.Unlock(l.ctx)

@@ -10,38 +10,44 @@ import (
 	"github.com/redlock/redlock/internal/txscope"
 )
 
-// SQLTx is a transaction of database/sql: a *sql.Tx, or a library's type that embeds one, as those of bun and sqlx do. A *sql.DB is none,
-// because it has no Rollback.
+// SQLTx is a transaction of database/sql: a *sql.Tx, or a library's type that embeds one, as those
+// of bun and sqlx do. A *sql.DB is none, because it has no Rollback.
 type SQLTx interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 	Rollback() error
 }
 
-// Claim does steps 2 and 3 of Tx in a transaction that has already begun. Call it before you read what the locks of ctx protect, and with no
-// rows open. If it returns an error, tx commits nothing. If IsConflict is true of that error, begin the transaction again: for example, its
-// snapshot lacks what an earlier owner wrote.
+// Claim does steps 2 and 3 of Tx in a transaction that has already begun. Call it before you read
+// what the locks of ctx protect, and with no rows open. If it returns an error, tx commits nothing.
+// If IsConflict is true of that error, begin the transaction again: for example, its snapshot lacks
+// what an earlier owner wrote.
 //
-// Inside the function of Tx, it adds a lock that was taken there to the transaction. You may unlock before the commit then, because the next
-// owner's claim waits for that. The idle limit stays as it is. If Claim fails, Tx returns its error.
+// Inside the function of Tx, it adds a lock that was taken there to the transaction. You may unlock
+// before the commit then, because the next owner's claim waits for that. The idle limit stays as it
+// is. If Claim fails, Tx returns its error.
 //
-// Limit the wait for such a lock, because it can be a deadlock. Two transactions may lock in opposite orders. One transaction may also lock
-// the same resource twice, while an owner in between has the lock and waits for the commit. Prefer READ COMMITTED: at higher levels, which
-// include MariaDB's default, Claim fails with a conflict if another transaction has claimed the resource since yours began. On a busy resource
-// that can happen dozens of times in a row.
+// Limit the wait for such a lock, because it can be a deadlock. Two transactions may lock in
+// opposite orders. One transaction may also lock the same resource twice, while an owner in between
+// has the lock and waits for the commit. Prefer READ COMMITTED: at higher levels, which include
+// MariaDB's default, Claim fails with a conflict if another transaction has claimed the resource
+// since yours began. On a busy resource that can happen dozens of times in a row.
 //
 // # Transactions that a library begins
 //
-// In a transaction that you or an ORM have begun, make Claim the first statement. The transactions of sqlx and bun can be passed as they are.
-// For GORM, pass tx.Statement.ConnPool.(fencesql.SQLTx). If Claim fails, it has rolled tx back. The rest is up to you: commit even if you have
-// only read, and treat an error of the commit as an unknown outcome. Never ignore a failed statement, because bun's pgdriver then returns nil
-// from a commit that was a rollback.
+// In a transaction that you or an ORM have begun, make Claim the first statement. The transactions
+// of sqlx and bun can be passed as they are. For GORM, pass tx.Statement.ConnPool.(fencesql.SQLTx).
+// If Claim fails, it has rolled tx back. The rest is up to you: commit even if you have only read,
+// and treat an error of the commit as an unknown outcome. Never ignore a failed statement, because
+// bun's pgdriver then returns nil from a commit that was a rollback.
 //
-// On MariaDB and MySQL the idle limit is a setting of the session, which Claim could not restore. So Claim refuses a session whose own limit is
-// longer than [WithIdleLimit]. Set the limit in the DSN, for example idle_write_transaction_timeout=30 on MariaDB, or wait_timeout on MySQL.
+// On MariaDB and MySQL the idle limit is a setting of the session, which Claim could not restore.
+// So Claim refuses a session whose own limit is longer than [WithIdleLimit]. Set the limit in the
+// DSN, for example idle_write_transaction_timeout=30 on MariaDB, or wait_timeout on MySQL.
 //
-// ent hides its *sql.Tx, so Claim cannot take an ent.Tx. Instead, make an ent client inside the function of Tx, on
-// entsql.NewDriver(dialect, entsql.Conn{ExecQuerier: tx}). Embed that driver in a type whose method Tx returns dialect.NopTx of the driver, or
-// updates panic when they begin a transaction. ent is not tested. The manual has tested code for [other libraries].
+// ent hides its *sql.Tx, so Claim cannot take an ent.Tx. Instead, make an ent client inside the
+// function of Tx, on entsql.NewDriver(dialect, entsql.Conn{ExecQuerier: tx}). Embed that driver in
+// a type whose method Tx returns dialect.NopTx of the driver, or updates panic when they begin a
+// transaction. ent is not tested. The manual has tested code for [other libraries].
 //
 // [other libraries]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#database-libraries
 func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
@@ -55,8 +61,9 @@ func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
 	return s.claimForeign(ctx, queryRowOf(bare), func() { _ = tx.Rollback() })
 }
 
-// unwrap returns the *sql.Tx that tx embeds, or else tx. The libraries' own methods would change our statements: bun replaces placeholders
-// by its own rules, and GORM's PrepareStmt keeps each statement that it has seen.
+// unwrap returns the *sql.Tx that tx embeds, or else tx. The libraries' own methods would change
+// our statements: bun replaces placeholders by its own rules, and GORM's PrepareStmt keeps each
+// statement that it has seen.
 func unwrap(tx SQLTx) SQLTx {
 	for v := reflect.ValueOf(tx); v.IsValid() && v.CanInterface(); {
 		if bare, ok := v.Interface().(*sql.Tx); ok && bare != nil {
@@ -90,7 +97,8 @@ type PgxTx[R Row] interface {
 	Rollback(ctx context.Context) error
 }
 
-// ClaimPgx is Store.Claim for a pgx.Tx. For the Store, pgx's stdlib.OpenDBFromPool makes a *sql.DB of a pool.
+// ClaimPgx is Store.Claim for a pgx.Tx. For the Store, pgx's stdlib.OpenDBFromPool makes a *sql.DB
+// of a pool.
 func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	switch {
 	case ctx == nil:
@@ -108,7 +116,8 @@ func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 
 var errNilTx = errors.New("fencesql: the transaction is nil; begin one, or use Store.Tx")
 
-// claimInside claims in a transaction of Tx. It leaves the rollback to Tx, which could not tell ours from a COMMIT by its function.
+// claimInside claims in a transaction of Tx. It leaves the rollback to Tx, which could not tell
+// ours from a COMMIT by its function.
 func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.Scope) error {
 	c, err := s.newClaim(ctx)
 	if err == nil {

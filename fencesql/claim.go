@@ -40,8 +40,8 @@ func digestOf(text string) digest {
 	return digest(sum[:])
 }
 
-// newOutermostClaim is newClaim for a transaction that must not be inside another. Under the same lock it would wait for the outer one
-// until the idle limit, and then be committed without it.
+// newOutermostClaim is newClaim for a transaction that must not be inside another. Under the same
+// lock it would wait for the outer one until the idle limit, and then be committed without it.
 func (s *Store) newOutermostClaim(ctx context.Context) (*claim, error) {
 	if ctx != nil && txscope.Inside(ctx, tokensOf(locksOf(ctx))) {
 		return nil, errNested
@@ -88,7 +88,8 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 
 func excludesWriters(l *redlock.Lock) bool { return !l.Reads() && l.Permits() == 0 }
 
-// locksOf returns each lock of ctx once. Of a reentrant lock's handles the innermost one counts: it keeps the lock after the others are unlocked.
+// locksOf returns each lock of ctx once. Of a reentrant lock's handles the innermost one counts: it
+// keeps the lock after the others are unlocked.
 func locksOf(ctx context.Context) (locks []*redlock.Lock) {
 	for _, l := range redlock.AllFromContext(ctx) {
 		if !slices.ContainsFunc(locks, func(inner *redlock.Lock) bool { return inner.Token() == l.Token() }) {
@@ -108,8 +109,9 @@ func tokensOf(locks []*redlock.Lock) (tokens []string) {
 	return tokens
 }
 
-// highest returns the lock whose token counts for a resource. During a move, two keyspaces hold it. Then the higher token is reserved in the
-// other keyspace, whose next owner would otherwise be refused.
+// highest returns the lock whose token counts for a resource. During a move, two keyspaces hold it.
+// Then the higher token is reserved in the other keyspace, whose next owner would otherwise be
+// refused.
 func highest(ctx context.Context, holders []*redlock.Lock) (*redlock.Lock, error) {
 	top := holders[0]
 	for _, l := range holders {
@@ -127,8 +129,8 @@ func highest(ctx context.Context, holders []*redlock.Lock) (*redlock.Lock, error
 	return top, nil
 }
 
-// raise writes the claim in a transaction. If it returns nil, no other owner has committed since this owner's last transaction, and none can
-// before this one ends.
+// raise writes the claim in a transaction. If it returns nil, no other owner has committed since
+// this owner's last transaction, and none can before this one ends.
 func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	ours, err := s.dialect.raise(ctx, query, s.table, c)
 	if err != nil {
@@ -138,8 +140,8 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 		return fmt.Errorf("%w: a later owner has claimed %s, so this transaction wrote nothing; if new locks are refused too, "+
 			"table %s has tokens of other servers or another prefix: see docs/fencing.md#when-new-locks-are-refused", ErrStale, reason.Names(c.resources), s.table)
 	}
-	// The row of a later owner may have been pruned. Only a check after the rows are locked is early enough for the next owner to wait for us,
-	// and late enough to know of every earlier one.
+	// The row of a later owner may have been pruned. Only a check after the rows are locked is
+	// early enough for the next owner to wait for us, and late enough to know of every earlier one.
 	for _, l := range c.locks {
 		if err := l.Err(); errors.Is(err, redlock.ErrUnlocked) {
 			return c.failed(ctx, fmt.Errorf("%w; to leave an old lock behind, take the new one with "+
@@ -151,7 +153,8 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	return nil
 }
 
-// failed returns the error of a claim. If ctx has ended, it also matches ctx's error and cause, whatever the driver has made of these.
+// failed returns the error of a claim. If ctx has ended, it also matches ctx's error and cause,
+// whatever the driver has made of these.
 func (c *claim) failed(ctx context.Context, err error) error {
 	for _, ended := range []error{ctx.Err(), context.Cause(ctx)} {
 		if ended != nil && !errors.Is(err, ended) {

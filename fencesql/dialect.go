@@ -16,7 +16,8 @@ type Dialect int
 
 // The dialects.
 const (
-	// Postgres is PostgreSQL 12 or later, with pgx, lib/pq or bun's pgdriver; also behind PgBouncer.
+	// Postgres is PostgreSQL 12 or later, with pgx, lib/pq or bun's pgdriver; also behind
+	// PgBouncer.
 	Postgres Dialect = iota + 1
 	// MySQL is MariaDB or MySQL, with InnoDB and go-sql-driver/mysql; only MariaDB is tested.
 	MySQL
@@ -29,17 +30,20 @@ var dialects = map[Dialect]dialect{Postgres: postgres{}, MySQL: mysql{}, SQLite:
 type dialect interface {
 	quote(identifier string) string
 	createTable(table string) string
-	// checkHidden fails if a table of this name, as WithTable has it, exists and only seems to be missing.
+	// checkHidden fails if a table of this name, as WithTable has it, exists and only seems to be
+	// missing.
 	checkHidden(ctx context.Context, query queryRow, name string) error
 	session(db *sql.DB, conn *sql.Conn, idleLimit time.Duration) session
 
-	// raise locks the claim's rows in their order, and returns how many of them now have its token and owner. It writes a row even if that has
-	// them already: a row that was only locked would let the next claim keep a snapshot from before our commit.
+	// raise locks the claim's rows in their order, and returns how many of them now have its token
+	// and owner. It writes a row even if that has them already: a row that was only locked would
+	// let the next claim keep a snapshot from before our commit.
 	raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error)
 	// checkBegun comes before raise in a transaction that may have run other statements.
 	checkBegun(ctx context.Context, query queryRow, table string, c *claim) error
 
-	// olderThan is the condition for rows that were not claimed within so many seconds. deleteWhere deletes the rows that meet a condition.
+	// olderThan is the condition for rows that were not claimed within so many seconds. deleteWhere
+	// deletes the rows that meet a condition.
 	olderThan(seconds int64) string
 	deleteWhere(table, condition string) string
 	literal(d digest) string
@@ -47,9 +51,11 @@ type dialect interface {
 	lacksTable(err error) bool
 	lacksColumn(err error) bool
 	lacksPermission(err error) bool
-	// lacksAnswer returns whether an error is about the connection, and not the server's answer to a statement.
+	// lacksAnswer returns whether an error is about the connection, and not the server's answer to
+	// a statement.
 	lacksAnswer(err error) bool
-	// lacksTransaction returns whether an error of the session's checks, COMMIT or ROLLBACK says that the transaction had ended before.
+	// lacksTransaction returns whether an error of the session's checks, COMMIT or ROLLBACK says
+	// that the transaction had ended before.
 	lacksTransaction(err error) bool
 	// refusesCommit returns whether an error of COMMIT proves that the transaction was rolled back.
 	refusesCommit(err error) bool
@@ -60,7 +66,8 @@ type session struct {
 	enter, leave string // before BEGIN, and after the end
 	mark         string // before the caller's function
 
-	// After the function. Both fail if the transaction has ended, and beforeCommit also if it cannot be committed.
+	// After the function. Both fail if the transaction has ended, and beforeCommit also if it
+	// cannot be committed.
 	beforeCommit, beforeRollback string
 	// excuses returns whether an error of these two is no reason to stop; nil: never.
 	excuses func(error) bool

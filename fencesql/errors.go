@@ -10,14 +10,17 @@ import (
 )
 
 var (
-	// ErrStale says that a later owner has claimed one of the resources. The transaction has written nothing, and no other under this lock
-	// will: unlock, and begin anew. It also matches redlock.ErrLost.
+	// ErrStale says that a later owner has claimed one of the resources. The transaction has
+	// written nothing, and no other under this lock will: unlock, and begin anew. It also matches
+	// redlock.ErrLost.
 	//
-	// If tokens have fallen, as they can with redlock.WithBestEffort, a refused transaction raises them again with Lock.ReserveFence, so the
-	// next lock is accepted. That fails if the stored token is too far ahead of the nodes' clocks.
+	// If tokens have fallen, as they can with redlock.WithBestEffort, a refused transaction raises
+	// them again with Lock.ReserveFence, so the next lock is accepted. That fails if the stored
+	// token is too far ahead of the nodes' clocks.
 	ErrStale = fmt.Errorf("fencesql: stale fencing token: %w", redlock.ErrLost)
-	// ErrCommitUnknown says that the transaction may or may not be committed. Look for its idempotency key in the next Tx on the same
-	// resources, which waits until the database has decided.
+	// ErrCommitUnknown says that the transaction may or may not be committed. Look for its
+	// idempotency key in the next Tx on the same resources, which waits until the database has
+	// decided.
 	ErrCommitUnknown = errors.New("fencesql: the outcome of the commit is unknown")
 )
 
@@ -29,16 +32,19 @@ var (
 		"commit together: write to it after the first Tx has returned")
 )
 
-// brokenOrBusy explains an error that is no answer of the server. Drivers have many for a statement that is sent while a result is unread.
+// brokenOrBusy explains an error that is no answer of the server. Drivers have many for a statement
+// that is sent while a result is unread.
 const brokenOrBusy = "close all rows first; if none were open, the connection is broken"
 
-// IsConflict returns whether the database has rolled a transaction back because of a concurrent one: a serialization failure or a deadlock.
-// Call Tx again then, under the same lock. PostgreSQL can report a serialization failure even between transactions on different resources.
+// IsConflict returns whether the database has rolled a transaction back because of a concurrent
+// one: a serialization failure or a deadlock. Call Tx again then, under the same lock. PostgreSQL
+// can report a serialization failure even between transactions on different resources.
 func IsConflict(err error) bool {
 	return !errors.Is(err, ErrCommitUnknown) && (isPostgresConflict(err) || isMySQLConflict(err))
 }
 
-// commitUnknown takes the cause as text: as an error it might invite a blind retry, such as driver.ErrBadConn.
+// commitUnknown takes the cause as text: as an error it might invite a blind retry, such as
+// driver.ErrBadConn.
 func commitUnknown(cause string) error {
 	return fmt.Errorf("%w: %s; look for the idempotency key in the next Tx", ErrCommitUnknown, cause)
 }

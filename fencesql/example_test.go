@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/fencesql"
 )
 
-// A withdrawal that is booked at most once, and never overdraws. The program also imports a driver, such as github.com/jackc/pgx/v5/stdlib.
+// A withdrawal that is booked at most once, and never overdraws. The program also imports a driver,
+// such as github.com/jackc/pgx/v5/stdlib.
 func Example() {
 	ctx := context.Background()
 	pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","))
@@ -69,7 +70,8 @@ func withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 		} else if err != nil {
 			return err
 		}
-		// key is the primary key, so a withdrawal from another account cannot use it at the same time.
+		// key is the primary key, so a withdrawal from another account cannot use it at the same
+		// time.
 		_, err = tx.ExecContext(ctx, `INSERT INTO withdrawal (key, account, cents) VALUES ($1, $2, $3)`, key, account, cents)
 		return err
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fake is a driver, a connection and a transaction in one, which grants every claim, on MySQL and SQLite of one row. integration/fencesqltest has the real ones.
+// fake is a driver, a connection and a transaction in one, which grants every claim, on MySQL and
+// SQLite of one row. integration/fencesqltest has the real ones.
 type fake struct {
 	driver.Conn // only the methods below are called
 

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// literals are a claim's rows for MySQL and SQLite, whose upserts cannot count and need a second statement for that. They are only digests and
-// numbers. As parameters they would have a limit, and cost a round trip to prepare.
+// literals are a claim's rows for MySQL and SQLite, whose upserts cannot count and need a second
+// statement for that. They are only digests and numbers. As parameters they would have a limit, and
+// cost a round trip to prepare.
 type literals []row
 
 func (l literals) upsert(ctx context.Context, query queryRow, table, now, onConflict string) error {

@@ -37,8 +37,9 @@ func (mysql) createTable(table string) string {
 
 func (mysql) checkHidden(context.Context, queryRow, string) error { return nil }
 
-// session guards against a function that goes on after a deadlock. InnoDB has rolled back by then, the claim included, and would commit each
-// further statement at once. Without autocommit these stay pending, and the missing savepoint shows that they must not be committed.
+// session guards against a function that goes on after a deadlock. InnoDB has rolled back by then,
+// the claim included, and would commit each further statement at once. Without autocommit these
+// stay pending, and the missing savepoint shows that they must not be committed.
 func (mysql) session(_ *sql.DB, _ *sql.Conn, idleLimit time.Duration) session {
 	s := session{
 		enter: "SET @fencesql_autocommit = @@autocommit, autocommit = 0",
@@ -65,11 +66,13 @@ func (mysql) session(_ *sql.DB, _ *sql.Conn, idleLimit time.Duration) session {
 
 const (
 	mysqlNow = "UTC_TIMESTAMP(6)"
-	// mysqlByKey prevents a scan: one that locks, as under SERIALIZABLE, would wait for the rows of other resources.
+	// mysqlByKey prevents a scan: one that locks, as under SERIALIZABLE, would wait for the rows of
+	// other resources.
 	mysqlByKey = " FORCE INDEX (PRIMARY)"
 )
 
-// raise sets owner first, because later assignments see earlier ones. claimed_at always rises: checkMySQLSnapshot relies on that.
+// raise sets owner first, because later assignments see earlier ones. claimed_at always rises:
+// checkMySQLSnapshot relies on that.
 func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
 	const onConflict = `ON DUPLICATE KEY UPDATE owner = IF(fence < VALUES(fence), VALUES(owner), owner), fence = GREATEST(fence, VALUES(fence)),
 		claimed_at = GREATEST(VALUES(claimed_at), claimed_at + INTERVAL 1 MICROSECOND)`
@@ -101,8 +104,9 @@ func checkMySQLIdleLimit(ctx context.Context, query queryRow, most int64) error 
 
 var errOldSnapshot = errors.New("an earlier statement has fixed a snapshot that lacks another transaction's writes; begin again, and claim earlier if you can")
 
-// checkMySQLSnapshot does what PostgreSQL does by itself. Under REPEATABLE READ the first read of any table fixes the snapshot, and InnoDB
-// would let the claim pass all the same. So it locks the rows without a change, and compares the snapshot's version with the latest.
+// checkMySQLSnapshot does what PostgreSQL does by itself. Under REPEATABLE READ the first read of
+// any table fixes the snapshot, and InnoDB would let the claim pass all the same. So it locks the
+// rows without a change, and compares the snapshot's version with the latest.
 func checkMySQLSnapshot(ctx context.Context, query queryRow, table string, rows literals) error {
 	if err := rows.upsert(ctx, query, table, mysqlNow, "ON DUPLICATE KEY UPDATE fence = fence"); err != nil {
 		return err
@@ -151,7 +155,8 @@ func isMySQLConflict(err error) bool {
 
 var mysqlErrorText = regexp.MustCompile(`^Error (\d+)(?: \(\w{5}\))?: `)
 
-// isMySQLError returns whether err is or wraps an error of the server with one of the numbers. The driver has no method for that.
+// isMySQLError returns whether err is or wraps an error of the server with one of the numbers. The
+// driver has no method for that.
 func isMySQLError(err error, numbers ...string) bool {
 	switch e := err.(type) {
 	case nil:

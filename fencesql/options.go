@@ -22,14 +22,17 @@ const (
 	longestIdle               = 24 * 24 * time.Hour // the databases keep milliseconds in 32 bits
 )
 
-// WithStrict makes Tx commit nothing, and return an error, if its function has taken a write lock and has not passed that lock's ctx to
-// Claim. Such a lock protects nothing in the transaction: it is released before the commit, so the next owner can read the old data, and
-// an update is lost. New code should always use this option. Without it Tx commits, and the pool only logs an error.
+// WithStrict makes Tx commit nothing, and return an error, if its function has taken a write lock
+// and has not passed that lock's ctx to Claim. Such a lock protects nothing in the transaction: it
+// is released before the commit, so the next owner can read the old data, and an update is lost.
+// New code should always use this option. Without it Tx commits, and the pool only logs an error.
 //
-// Reentrant locks, read locks and permits need no claim. Take a lock that has nothing to do with the database under redlock.Outside(ctx).
+// Reentrant locks, read locks and permits need no claim. Take a lock that has nothing to do with
+// the database under redlock.Outside(ctx).
 //
-// Take all others with the ctx that the function gets, because only then is Tx sure to notice a missing claim. If you lock with the ctx that
-// you gave to Tx, it notices only in the same goroutine. If you lock with an earlier ctx, such as the request's, or in a transaction that you
+// Take all others with the ctx that the function gets, because only then is Tx sure to notice a
+// missing claim. If you lock with the ctx that you gave to Tx, it notices only in the same
+// goroutine. If you lock with an earlier ctx, such as the request's, or in a transaction that you
 // have begun yourself, nothing notices, and updates are lost in silence.
 func WithStrict() Option {
 	return func(o *options) error {
@@ -38,12 +41,12 @@ func WithStrict() Option {
 	}
 }
 
-// WithTable names the table: "fences", or with a schema "billing.fences". Both parts are quoted, so their case counts, and each may have 63
-// bytes. Default "redlock_fence".
+// WithTable names the table: "fences", or with a schema "billing.fences". Both parts are quoted, so
+// their case counts, and each may have 63 bytes. Default "redlock_fence".
 //
-// Stores with different tables do not fence each other. But pools with different servers or key prefixes need different tables, because their
-// tokens are not comparable, and the owners of one pool would be refused. The exception is a move from one pool to the other, which keeps the
-// table.
+// Stores with different tables do not fence each other. But pools with different servers or key
+// prefixes need different tables, because their tokens are not comparable, and the owners of one
+// pool would be refused. The exception is a move from one pool to the other, which keeps the table.
 func WithTable(name string) Option {
 	return func(o *options) error {
 		o.name = name
@@ -51,7 +54,8 @@ func WithTable(name string) Option {
 	}
 }
 
-// WithIsolation sets the isolation level of Tx. Fencing is safe at each of the four standard levels. Default: that of the database.
+// WithIsolation sets the isolation level of Tx. Fencing is safe at each of the four standard
+// levels. Default: that of the database.
 func WithIsolation(level sql.IsolationLevel) Option {
 	return func(o *options) error {
 		switch level {
@@ -63,15 +67,18 @@ func WithIsolation(level sql.IsolationLevel) Option {
 	}
 }
 
-// WithIdleLimit sets how long the database waits for the client during a transaction. Then it rolls back and closes the connection, so that a
-// frozen owner does not block later ones. d is at most 24 days, and MySQL rounds it up to the second. With 0 the server's own settings apply.
-// Default: the shortest TTL of the write locks.
+// WithIdleLimit sets how long the database waits for the client during a transaction. Then it rolls
+// back and closes the connection, so that a frozen owner does not block later ones. d is at most 24
+// days, and MySQL rounds it up to the second. With 0 the server's own settings apply. Default: the
+// shortest TTL of the write locks.
 //
 // There are three cases in which no limit applies, so that a frozen owner does block later ones:
 //
 //   - SQLite has no such limit. A frozen owner blocks all writers there.
-//   - PostgreSQL has none during COPY FROM. Keep that statement out of transactions on a busy resource.
-//   - On a Unix socket, PostgreSQL has none for a client that freezes while it receives a large result.
+//   - PostgreSQL has none during COPY FROM. Keep that statement out of transactions on a busy
+//     resource.
+//   - On a Unix socket, PostgreSQL has none for a client that freezes while it receives a large
+//     result.
 func WithIdleLimit(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 0 || d > longestIdle {
@@ -82,8 +89,8 @@ func WithIdleLimit(d time.Duration) Option {
 	}
 }
 
-// WithCommitTimeout sets how long Tx waits for the answer to COMMIT or ROLLBACK, which no ctx interrupts. A COMMIT that takes longer gives
-// ErrCommitUnknown. Default 30 s.
+// WithCommitTimeout sets how long Tx waits for the answer to COMMIT or ROLLBACK, which no ctx
+// interrupts. A COMMIT that takes longer gives ErrCommitUnknown. Default 30 s.
 func WithCommitTimeout(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {

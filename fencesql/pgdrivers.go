@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// This file has what differs between the drivers of PostgreSQL. We cannot import them, so it goes by methods, type names and texts.
+// This file has what differs between the drivers of PostgreSQL. We cannot import them, so it goes
+// by methods, type names and texts.
 
 // sqlState returns the code of an error that PostgreSQL has sent; "" for any other.
 func sqlState(err error) string {
@@ -26,8 +27,9 @@ func sqlState(err error) string {
 	return ""
 }
 
-// reportsRollback returns whether we learn without a statement that a transaction has failed or ended. PostgreSQL answers the COMMIT of such
-// a transaction without an error. pgx and lib/pq look closer, but bun's pgdriver does not, and a wrapper may hide any of them.
+// reportsRollback returns whether we learn without a statement that a transaction has failed or
+// ended. PostgreSQL answers the COMMIT of such a transaction without an error. pgx and lib/pq look
+// closer, but bun's pgdriver does not, and a wrapper may hide any of them.
 func reportsRollback(db *sql.DB, conn *sql.Conn) bool {
 	if _, isPgx := pgxStatus(conn); isPgx {
 		return true
@@ -42,7 +44,8 @@ func reportsRollback(db *sql.DB, conn *sql.Conn) bool {
 // pgxIdle is the status of a connection that is outside a transaction.
 const pgxIdle = 'I'
 
-// pgxStatus returns the transaction status of a connection of pgx, which is Conn().PgConn().TxStatus().
+// pgxStatus returns the transaction status of a connection of pgx, which is
+// Conn().PgConn().TxStatus().
 func pgxStatus(conn *sql.Conn) (status byte, isPgx bool) {
 	_ = conn.Raw(func(driverConn any) error {
 		native := resultOf(reflect.ValueOf(driverConn).MethodByName("Conn"))
@@ -62,20 +65,24 @@ func resultOf(method reflect.Value) reflect.Value {
 	return method.Call(nil)[0]
 }
 
-// saysFailedTransaction returns whether err is what pgx or lib/pq makes of a COMMIT after a failed statement.
+// saysFailedTransaction returns whether err is what pgx or lib/pq makes of a COMMIT after a failed
+// statement.
 func saysFailedTransaction(err error) bool {
 	return says(err, "commit unexpectedly resulted in rollback", "pq: could not complete operation in a failed transaction")
 }
 
-// saysNoTransaction returns whether err is what lib/pq makes of a COMMIT or ROLLBACK outside a transaction.
+// saysNoTransaction returns whether err is what lib/pq makes of a COMMIT or ROLLBACK outside a
+// transaction.
 func saysNoTransaction(err error) bool { return says(err, "pq: unexpected transaction status idle") }
 
-// mayBeBusy returns whether err is what pgx or lib/pq says of a statement that it does not send while rows are open.
+// mayBeBusy returns whether err is what pgx or lib/pq says of a statement that it does not send
+// while rows are open.
 func mayBeBusy(err error) bool {
 	return errors.Is(err, driver.ErrBadConn) || says(err, "pq: there is already a query being processed")
 }
 
-// says returns whether the text of err has one of the phrases, in any case: lib/pq has changed that between versions.
+// says returns whether the text of err has one of the phrases, in any case: lib/pq has changed that
+// between versions.
 func says(err error, phrases ...string) bool {
 	text := strings.ToLower(err.Error())
 	for _, phrase := range phrases {

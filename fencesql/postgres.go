@@ -37,7 +37,8 @@ func (postgres) createTable(table string) string {
 )`
 }
 
-// postgresHidden finds a table in a schema of the search_path that PostgreSQL skips in silence, because the role may not use it.
+// postgresHidden finds a table in a schema of the search_path that PostgreSQL skips in silence,
+// because the role may not use it.
 const postgresHidden = `SELECT COALESCE(min(quote_ident(nspname)), '') FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
 	WHERE relname = $1 AND NOT has_schema_privilege(relnamespace, 'USAGE')
 	AND lower(nspname) = ANY (regexp_split_to_array(lower(replace(current_setting('search_path'), '"', '')), ' *, *'))`
@@ -51,11 +52,12 @@ func (postgres) checkHidden(ctx context.Context, query queryRow, name string) er
 		"or name another schema in WithTable", schema)
 }
 
-// session needs no settings, because the claim sets the idle limit for its transaction alone. Its checks are refused outside a
-// transaction. In a failed one, SAVEPOINT is refused, too; ROLLBACK AND CHAIN is not, and leaves an empty transaction for the driver to end.
+// session needs no settings, because the claim sets the idle limit for its transaction alone. Its
+// checks are refused outside a transaction. In a failed one, SAVEPOINT is refused, too; ROLLBACK
+// AND CHAIN is not, and leaves an empty transaction for the driver to end.
 //
-// Behind a wrapper, pgx and lib/pq still commit with open rows: Commit closes those, and they report a failed transaction. If the connection
-// is really bad, Commit fails, too.
+// Behind a wrapper, pgx and lib/pq still commit with open rows: Commit closes those, and they
+// report a failed transaction. If the connection is really bad, Commit fails, too.
 func (postgres) session(db *sql.DB, conn *sql.Conn, _ time.Duration) session {
 	if reportsRollback(db, conn) {
 		return session{}
@@ -63,7 +65,8 @@ func (postgres) session(db *sql.DB, conn *sql.Conn, _ time.Duration) session {
 	return session{beforeCommit: "SAVEPOINT fencesql", beforeRollback: "ROLLBACK AND CHAIN", excuses: mayBeBusy}
 }
 
-// postgresClaim has the same text for any number of rows, so a driver prepares it once. Lists come as text, which every driver can send.
+// postgresClaim has the same text for any number of rows, so a driver prepares it once. Lists come
+// as text, which every driver can send.
 const postgresClaim = `WITH ours AS (
 	INSERT INTO %s AS stored (` + columns + `)
 	SELECT decode(resource, 'hex'), fence::bigint, decode(owner, 'hex'), clock_timestamp()
@@ -97,7 +100,8 @@ func (postgres) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < now() - interval '%d seconds'", seconds)
 }
 
-// deleteWhere skips rows that are being claimed: PostgreSQL may lock rows in any order, so to wait could deadlock.
+// deleteWhere skips rows that are being claimed: PostgreSQL may lock rows in any order, so to wait
+// could deadlock.
 func (postgres) deleteWhere(table, condition string) string {
 	return fmt.Sprintf("DELETE FROM %[1]s WHERE resource IN (SELECT resource FROM %[1]s WHERE %[2]s FOR UPDATE SKIP LOCKED)", table, condition)
 }
@@ -119,15 +123,17 @@ func (postgres) lacksTransaction(err error) bool {
 
 func (postgres) refusesCommit(err error) bool {
 	if state := sqlState(err); state != "" {
-		// These may come after the commit record is written: trouble with the connection (also a pooler's), with resources, an operator's
-		// intervention, a system or internal error, "statement completion unknown", and transaction_timeout.
+		// These may come after the commit record is written: trouble with the connection (also a
+		// pooler's), with resources, an operator's intervention, a system or internal error,
+		// "statement completion unknown", and transaction_timeout.
 		doubtful := []string{"08", "53", "57", "58", "XX", "40003", "25P04"}
 		return !slices.ContainsFunc(doubtful, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
 	}
 	return false
 }
 
-// isFailedTransaction returns whether err says that PostgreSQL has aborted the transaction at an earlier statement.
+// isFailedTransaction returns whether err says that PostgreSQL has aborted the transaction at an
+// earlier statement.
 func isFailedTransaction(err error) bool {
 	return sqlState(err) == postgresFailedTransaction || saysFailedTransaction(err)
 }

@@ -12,12 +12,13 @@ const (
 	pruneBatch     = 500
 )
 
-// Prune deletes the rows of resources that nobody has claimed for the given time, by the database's clock, and returns their number. You need
-// it only if you keep locking new names. It needs no lock, and may run beside transactions, because it deletes in small batches. The
-// database user needs the permission DELETE on the table.
+// Prune deletes the rows of resources that nobody has claimed for the given time, by the database's
+// clock, and returns their number. You need it only if you keep locking new names. It needs no
+// lock, and may run beside transactions, because it deletes in small batches. The database user
+// needs the permission DELETE on the table.
 //
-// A former owner that finds no row is still refused: it knows by then that its lock is lost. So age must be longer than any TTL, lease or
-// transaction. It is at least an hour.
+// A former owner that finds no row is still refused: it knows by then that its lock is lost. So age
+// must be longer than any TTL, lease or transaction. It is at least an hour.
 func (s *Store) Prune(ctx context.Context, age time.Duration) (deleted int64, err error) {
 	if ctx == nil {
 		return 0, errNilContext

@@ -24,8 +24,9 @@ func (sqlite) createTable(table string) string {
 
 func (sqlite) checkHidden(context.Context, queryRow, string) error { return nil }
 
-// session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction has ended before. Unlike MySQL it cannot turn
-// autocommit off. Only a commit hook could refuse the statements that follow its own rollback, and that would replace the application's hook.
+// session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction
+// has ended before. Unlike MySQL it cannot turn autocommit off. Only a commit hook could refuse the
+// statements that follow its own rollback, and that would replace the application's hook.
 func (sqlite) session(*sql.DB, *sql.Conn, time.Duration) session { return session{} }
 
 const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"

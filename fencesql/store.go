@@ -1,29 +1,34 @@
-// Package fencesql runs SQL transactions under a redlock lock, and has the database refuse those of an owner whose lock has passed to another.
-// It works with PostgreSQL, MariaDB or MySQL, and SQLite, through database/sql. Your tables stay as they are.
+// Package fencesql runs SQL transactions under a redlock lock, and has the database refuse those of
+// an owner whose lock has passed to another. It works with PostgreSQL, MariaDB or MySQL, and
+// SQLite, through database/sql. Your tables stay as they are.
 //
 //	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
 //		return store.Tx(ctx, withdraw)
 //	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
 //
-// One table has a row for each resource, with the highest fencing token that the database has seen. Each transaction first claims the rows
-// of its locks, and the database keeps these locked until the transaction has ended. So the transactions of a resource run one after another,
-// in the order of their tokens, at any isolation level. That also holds if a process is paused, or if it unlocks while its COMMIT is on the way.
+// One table has a row for each resource, with the highest fencing token that the database has seen.
+// Each transaction first claims the rows of its locks, and the database keeps these locked until
+// the transaction has ended. So the transactions of a resource run one after another, in the order
+// of their tokens, at any isolation level. That also holds if a process is paused, or if it unlocks
+// while its COMMIT is on the way.
 //
-// Every writer of the protected data must go through this package, with the same resource names and table. The manual has a
-// [complete example], and the [rules for your code].
+// Every writer of the protected data must go through this package, with the same resource names and
+// table. The manual has a [complete example], and the [rules for your code].
 //
 // # Databases
 //
-// [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in transaction mode), MariaDB 10.11 and
-// modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and bun's pgdriver can block on a silent server after their ctx was cancelled.
+// [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in
+// transaction mode), MariaDB 10.11 and modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and
+// bun's pgdriver can block on a silent server after their ctx was cancelled.
 //
 // A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
 // but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters
 // with several writers and compatible databases are not tested. Two are known to differ:
 //
-//   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that, use its pessimistic mode together with
-//     WithIsolation(sql.LevelReadCommitted).
-//   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you use WithIdleLimit(0).
+//   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that,
+//     use its pessimistic mode together with WithIsolation(sql.LevelReadCommitted).
+//   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you
+//     use WithIdleLimit(0).
 //
 // [complete example]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-ledger
 // [rules for your code]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#rules-for-your-code
@@ -44,7 +49,8 @@ type Store struct {
 	options
 }
 
-// New returns a Store on db. It does not connect, and db stays yours to close. The table must exist before the first Tx: see CreateTable.
+// New returns a Store on db. It does not connect, and db stays yours to close. The table must exist
+// before the first Tx: see CreateTable.
 func New(db *sql.DB, d Dialect, opts ...Option) (*Store, error) {
 	if db == nil {
 		return nil, errors.New("fencesql: db is nil; pass one from sql.Open")

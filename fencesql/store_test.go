@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Users have these statements in their migrations, and clients of different releases share the table.
+// Users have these statements in their migrations, and clients of different releases share the
+// table.
 func TestTheTableIsAStoredFormat(t *testing.T) {
 	for name, d := range map[string]Dialect{"postgres": Postgres, "mysql": MySQL, "sqlite": SQLite} {
 		golden, err := os.ReadFile("testdata/" + name + ".sql")

@@ -5,17 +5,20 @@ import (
 	"fmt"
 )
 
-// CreateTable creates the table unless it exists, and checks its columns. Any number of processes may call it at once. If the table exists,
-// it needs no permission to create one. Tx needs SELECT, INSERT and UPDATE on the table, and on PostgreSQL USAGE on its schema. The table gets a
-// row for each resource: if you keep locking new names, call [Store.Prune] regularly.
+// CreateTable creates the table unless it exists, and checks its columns. Any number of processes
+// may call it at once. If the table exists, it needs no permission to create one. Tx needs SELECT,
+// INSERT and UPDATE on the table, and on PostgreSQL USAGE on its schema. The table gets a row for
+// each resource: if you keep locking new names, call [Store.Prune] regularly.
 //
-// On PostgreSQL it accepts a table in any schema of the search_path, and creates a missing one in the first. If your services connect with
-// different roles or search paths, give WithTable a schema, or each may get a table of its own, and they will not fence each other.
+// On PostgreSQL it accepts a table in any schema of the search_path, and creates a missing one in
+// the first. If your services connect with different roles or search paths, give WithTable a
+// schema, or each may get a table of its own, and they will not fence each other.
 func (s *Store) CreateTable(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	// Look first: IF NOT EXISTS looks only in the schema in which it would create, and a new table there would hide the one that others use.
+	// Look first: IF NOT EXISTS looks only in the schema in which it would create, and a new table
+	// there would hide the one that others use.
 	err := s.readTable(ctx)
 	if err == nil || !s.dialect.lacksTable(err) {
 		return s.unreadable(err)
@@ -35,10 +38,12 @@ func (s *Store) CreateTable(ctx context.Context) error {
 	}
 }
 
-// CreateTableSQL returns the statement of CreateTable, for a migration tool. The directory testdata of this package has it for each dialect.
+// CreateTableSQL returns the statement of CreateTable, for a migration tool. The directory testdata
+// of this package has it for each dialect.
 //
-// The format is stable. The column fence is the highest fencing token, and claimed_at is the database's time of the last claim. The columns
-// resource and owner are the first 16 bytes of the SHA-256 of the resource's name and of Lock.Token.
+// The format is stable. The column fence is the highest fencing token, and claimed_at is the
+// database's time of the last claim. The columns resource and owner are the first 16 bytes of the
+// SHA-256 of the resource's name and of Lock.Token.
 func (s *Store) CreateTableSQL() string { return s.dialect.createTable(s.table) }
 
 func (s *Store) readTable(ctx context.Context) error {

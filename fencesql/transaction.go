@@ -47,7 +47,8 @@ func (t *transaction) begin(ctx context.Context) (err error) {
 	return err
 }
 
-// commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain that it is not.
+// commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain
+// that it is not.
 func (t *transaction) commit() error {
 	err := t.end(func() error {
 		if err := t.verify(t.session.beforeCommit); err != nil {
@@ -62,7 +63,8 @@ func (t *transaction) commit() error {
 	return err
 }
 
-// verify fails if the transaction has failed or ended, where COMMIT and ROLLBACK would not say so. check is a statement of the session.
+// verify fails if the transaction has failed or ended, where COMMIT and ROLLBACK would not say so.
+// check is a statement of the session.
 func (t *transaction) verify(check string) error {
 	if status, _ := pgxStatus(t.conn); status == pgxIdle {
 		return sql.ErrTxDone
@@ -91,8 +93,8 @@ func (t *transaction) commitError(err error, sent bool) error {
 	return fmt.Errorf("fencesql: not committed: %w", t.explainIdle(err, err))
 }
 
-// fail rolls back after an error of the caller's function. It adds ErrCommitUnknown if the transaction had ended before, because a part of the
-// work may be committed then.
+// fail rolls back after an error of the caller's function. It adds ErrCommitUnknown if the
+// transaction had ended before, because a part of the work may be committed then.
 func (t *transaction) fail(cause error) error {
 	err := t.end(func() error {
 		var checked error
@@ -115,8 +117,8 @@ func (t *transaction) fail(cause error) error {
 	return t.explainIdle(cause, err)
 }
 
-// explainIdle adds the idle limit to err if that is the likely reason why our last statement has failed. Most drivers only see a closed
-// connection, so it goes by the time.
+// explainIdle adds the idle limit to err if that is the likely reason why our last statement has
+// failed. Most drivers only see a closed connection, so it goes by the time.
 func (t *transaction) explainIdle(err, last error) error {
 	if !t.store.dialect.lacksAnswer(last) || t.idleLimit == 0 || time.Since(t.claimed) < t.idleLimit {
 		return err
@@ -125,12 +127,14 @@ func (t *transaction) explainIdle(err, last error) error {
 		"or raise the limit with WithIdleLimit)", err, t.idleLimit)
 }
 
-// endedEarly returns whether an error of our last statements says that the transaction was over before them.
+// endedEarly returns whether an error of our last statements says that the transaction was over
+// before them.
 func (t *transaction) endedEarly(err error) bool {
 	return err != nil && (errors.Is(err, sql.ErrTxDone) || t.store.dialect.lacksTransaction(err))
 }
 
-// rollback does nothing after commit, fail or rollback. If it fails, the database rolls back when the connection closes.
+// rollback does nothing after commit, fail or rollback. If it fails, the database rolls back when
+// the connection closes.
 func (t *transaction) rollback() error {
 	if t.ended {
 		return nil
@@ -145,8 +149,9 @@ func (t *transaction) rollback() error {
 
 var errNoAnswer = errors.New("no answer")
 
-// end runs finish, and gives the connection back. Not every driver lets a ctx interrupt that, so it has a goroutine, which end leaves behind
-// with errNoAnswer after the commit timeout. The goroutine then keeps its connection until the driver gives up.
+// end runs finish, and gives the connection back. Not every driver lets a ctx interrupt that, so it
+// has a goroutine, which end leaves behind with errNoAnswer after the commit timeout. The goroutine
+// then keeps its connection until the driver gives up.
 func (t *transaction) end(finish func() error) error {
 	t.ended = true
 	defer t.abort()
@@ -169,8 +174,9 @@ func (t *transaction) end(finish func() error) error {
 	}
 }
 
-// release returns the connection to the pool with the settings that it had, or else closes it. After a failure a transaction may still be
-// open, and MySQL would commit it when autocommit is restored.
+// release returns the connection to the pool with the settings that it had, or else closes it.
+// After a failure a transaction may still be open, and MySQL would commit it when autocommit is
+// restored.
 func (t *transaction) release(finished bool) {
 	if t.session.leave != "" && (!finished || execIfAny(t.life, t.conn, t.session.leave) != nil) {
 		t.discard()

@@ -14,32 +14,38 @@ import (
 	"github.com/redlock/redlock/internal/txscope"
 )
 
-// Tx runs fn in a transaction, under all write locks that ctx has: pass the ctx that Pool.Do, Pool.MultiDo or Pool.Lead gives its function, or
-// Lock.Context. It returns nil if and only if it knows that the transaction is committed.
+// Tx runs fn in a transaction, under all write locks that ctx has: pass the ctx that Pool.Do,
+// Pool.MultiDo or Pool.Lead gives its function, or Lock.Context. It returns nil if and only if it
+// knows that the transaction is committed.
 //
 //  1. It begins a transaction.
-//  2. It claims the resources, and waits for an earlier owner's transaction to end. If a later owner was here, it returns ErrStale.
-//     So it does if another owner has stored an equal token. Claims are made in sorted order, and retried after a serialization failure.
+//  2. It claims the resources, and waits for an earlier owner's transaction to end. If a later
+//     owner was here, it returns ErrStale. So it does if another owner has stored an equal token.
+//     Claims are made in sorted order, and retried after a serialization failure.
 //  3. It checks that all locks of ctx are still held.
-//  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even if ctx has ended or the lock is lost by
-//     then: later owners wait for the outcome.
+//  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even
+//     if ctx has ended or the lock is lost by then: later owners wait for the outcome.
 //
-// After ErrCommitUnknown the transaction may be committed. After any other error it is not. See IsConflict for when to call Tx again.
+// After ErrCommitUnknown the transaction may be committed. After any other error it is not. See
+// IsConflict for when to call Tx again.
 //
-// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. Close all rows before fn
-// returns, or the transaction can fail. A Tx inside fn is refused, even one on another database.
+// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled
+// back, is not fenced. Close all rows before fn returns, or the transaction can fail. A Tx inside
+// fn is refused, even one on another database.
 //
-// fn must return the errors of its statements, and must not end the transaction. DDL ends it on MySQL, and SQLite rolls back by itself after a
-// full disk or a cancelled write. Later statements could then be committed without a claim, so Tx returns ErrCommitUnknown.
+// fn must return the errors of its statements, and must not end the transaction. DDL ends it on
+// MySQL, and SQLite rolls back by itself after a full disk or a cancelled write. Later statements
+// could then be committed without a claim, so Tx returns ErrCommitUnknown.
 //
 // Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
 // transactions run one after another, because each claims the shared lock, and each occupies a
 // connection while it waits. If a worker's own lock protects all that it writes, take that lock
-// with redlock.Outside(ctx), which still ends with the shared lock. A worker that is already running
-// under WithRunToCompletion then finishes, and its writes are accepted. Work that must begin after
-// the shared lock has ended needs redlock.Outside(context.WithoutCancel(ctx)).
+// with redlock.Outside(ctx), which still ends with the shared lock. A worker that is already
+// running under WithRunToCompletion then finishes, and its writes are accepted. Work that must
+// begin after the shared lock has ended needs redlock.Outside(context.WithoutCancel(ctx)).
 //
-// A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see WithStrict.
+// A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see
+// WithStrict.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")
@@ -83,8 +89,9 @@ const (
 	maxLogins     = 3 // of one attempt, as in database/sql
 )
 
-// begin returns a transaction that has made the claim. Above READ COMMITTED, a claim that has waited for another transaction fails, because its
-// snapshot lacks what that one wrote. Nothing has run yet, so begin tries again.
+// begin returns a transaction that has made the claim. Above READ COMMITTED, a claim that has
+// waited for another transaction fails, because its snapshot lacks what that one wrote. Nothing has
+// run yet, so begin tries again.
 func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
 	for attempt := 1; ; attempt++ {
 		t, err := s.beginOnLiveConn(ctx, c)

@@ -198,7 +198,8 @@ func TestIsConflictReadsOnlyTheDriversOwnError(t *testing.T) {
 	}
 }
 
-// bunError and oldPqError are errors of the server, as bun's pgdriver and lib/pq before 1.10.6 have them.
+// bunError and oldPqError are errors of the server, as bun's pgdriver and lib/pq before 1.10.6 have
+// them.
 type (
 	bunError   struct{ error }
 	oldPqError struct{ error }

@@ -24,7 +24,8 @@ type inside struct {
 	claim      func(context.Context) error
 }
 
-// strictTx runs fn in a strict Tx under a lock on "payer", and checks that it is committed if and only if it returns nil.
+// strictTx runs fn in a strict Tx under a lock on "payer", and checks that it is committed if and
+// only if it returns nil.
 func strictTx(t *testing.T, fn func(inside) error) error {
 	f, s := newFake(t, Postgres, WithStrict())
 	pool := newPool(t)

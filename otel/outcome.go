@@ -30,7 +30,8 @@ const (
 	lost     outcome = "lost"
 )
 
-// outcomeOf returns how a call ended. If it ran out of time, the outcome says what was in its way, if that is known.
+// outcomeOf returns how a call ended. If it ran out of time, the outcome says what was in its way,
+// if that is known.
 func outcomeOf(err error) outcome {
 	var asked *redlock.NodeError
 	switch {
@@ -54,7 +55,8 @@ func outcomeOf(err error) outcome {
 	return other
 }
 
-// isError is false for what belongs to normal work, which includes a busy resource and a caller who leaves.
+// isError is false for what belongs to normal work, which includes a busy resource and a caller who
+// leaves.
 func (o outcome) isError() bool {
 	switch o {
 	case acquired, held, cancelled, released:

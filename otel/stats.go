@@ -9,7 +9,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// measure is one number of redlock.Stats or redlock.NodeStats. Units in braces are for people: Prometheus leaves them out of the name.
+// measure is one number of redlock.Stats or redlock.NodeStats. Units in braces are for people:
+// Prometheus leaves them out of the name.
 type measure[S any] struct {
 	name, unit, description string
 	read                    func(S) float64 // NaN: not known now
@@ -74,8 +75,8 @@ func rate(s redlock.NodeStats) float64 {
 	return math.Copysign(max(0, math.Abs(s.Clock.Rate)-s.Clock.RateBound), s.Clock.Rate)
 }
 
-// Watch reports the pool's Stats at each collection, until stop is called. Call stop before you close the pool: the nodes of a closed pool look
-// dead.
+// Watch reports the pool's Stats at each collection, until stop is called. Call stop before you
+// close the pool: the nodes of a closed pool look dead.
 func (t *Telemetry) Watch(p *redlock.Pool) (stop func()) {
 	var all []metric.Observable
 	var errs []error

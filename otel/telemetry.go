@@ -1,5 +1,6 @@
-// Package redlockotel instruments a redlock pool with OpenTelemetry: metrics of the pool and its nodes, and a span for each call that wants
-// a lock. With the global providers, this is all that it takes:
+// Package redlockotel instruments a redlock pool with OpenTelemetry: metrics of the pool and its
+// nodes, and a span for each call that wants a lock. With the global providers, this is all that it
+// takes:
 //
 //	telemetry := redlockotel.New()
 //	pool, err := redlock.Open(urls, redlock.WithObserver(telemetry.Observer()))
@@ -55,9 +56,10 @@ func WithMeterProvider(p metric.MeterProvider) Option { return func(t *Telemetry
 // WithTracerProvider sets where the spans go. Default: the global provider.
 func WithTracerProvider(p trace.TracerProvider) Option { return func(t *Telemetry) { t.tracers = p } }
 
-// WithClass adds the attribute redlock.class to the durations and spans. The function returns the class of a resource, for example "account" for
-// "account:42". Each class makes new time series, so return one of a few fixed values. A lock on several resources has the class of the
-// first one by name. Default: no class. The name of a resource is never shown.
+// WithClass adds the attribute redlock.class to the durations and spans. The function returns the
+// class of a resource, for example "account" for "account:42". Each class makes new time series, so
+// return one of a few fixed values. A lock on several resources has the class of the first one by
+// name. Default: no class. The name of a resource is never shown.
 func WithClass(class func(resource string) string) Option {
 	return func(t *Telemetry) { t.class = class }
 }
@@ -65,13 +67,14 @@ func WithClass(class func(resource string) string) Option {
 // WithObserver passes all events on to your own observer, because a pool has only one.
 func WithObserver(o redlock.Observer) Option { return func(t *Telemetry) { t.also = o } }
 
-// WithAttributes adds attributes to all metrics. If your process has several pools, make a Telemetry for each, with different attributes.
+// WithAttributes adds attributes to all metrics. If your process has several pools, make a
+// Telemetry for each, with different attributes.
 func WithAttributes(attrs ...attribute.KeyValue) Option {
 	return func(t *Telemetry) { t.attrs = attrs }
 }
 
-// New makes a Telemetry. Give its Observer to the pool, and the pool to Watch. If an instrument cannot be made, OpenTelemetry's global error
-// handler is told, and locks work without it.
+// New makes a Telemetry. Give its Observer to the pool, and the pool to Watch. If an instrument
+// cannot be made, OpenTelemetry's global error handler is told, and locks work without it.
 func New(opts ...Option) *Telemetry {
 	t := &Telemetry{meters: otel.GetMeterProvider(), tracers: otel.GetTracerProvider()}
 	for _, opt := range opts {

@@ -22,7 +22,8 @@ const (
 	RuleClean     = "clean"     // nothing is left on the nodes
 )
 
-// Violation is a broken rule, with the fewest records that show it. The checks return it as their error; find it with errors.As.
+// Violation is a broken rule, with the fewest records that show it. The checks return it as their
+// error; find it with errors.As.
 type Violation struct {
 	Rule    string
 	Text    string   // what is wrong, in a sentence
@@ -110,19 +111,23 @@ type checkOptions struct {
 	finals map[string]int64
 }
 
-// WithSlack sets how late a loss may be reported without a measured reason. The default is 50 ms. In virtual time, use 0.
+// WithSlack sets how late a loss may be reported without a measured reason. The default is 50 ms.
+// In virtual time, use 0.
 func WithSlack(d time.Duration) CheckOption { return func(o *checkOptions) { o.slack = d } }
 
-// WithCauseWindow sets how long after its end a fault may still cost a lock. This is the TTL plus the restart delay. The default is two and
-// a half times the longest validity that the lock had, which is enough for a delay of one TTL.
+// WithCauseWindow sets how long after its end a fault may still cost a lock. This is the TTL plus
+// the restart delay. The default is two and a half times the longest validity that the lock had,
+// which is enough for a delay of one TTL.
 func WithCauseWindow(d time.Duration) CheckOption { return func(o *checkOptions) { o.window = d } }
 
-// WithNodes sets the number of nodes. Then a fault of nodes explains a loss only if it left no majority at some moment. A fault with Node
-// and Client is one of their connection, and counts as that node. A node that came back empty has no vote until its restart delay is over,
-// so record [Healed] then. By default, a fault of any node explains a loss.
+// WithNodes sets the number of nodes. Then a fault of nodes explains a loss only if it left no
+// majority at some moment. A fault with Node and Client is one of their connection, and counts as
+// that node. A node that came back empty has no vote until its restart delay is over, so record
+// [Healed] then. By default, a fault of any node explains a loss.
 func WithNodes(n int) CheckOption { return func(o *checkOptions) { o.nodes = n } }
 
-// WithFinal sets what the store has for resource after the last write. It must be the value of that write.
+// WithFinal sets what the store has for resource after the last write. It must be the value of that
+// write.
 func WithFinal(resource string, value int64) CheckOption {
 	return func(o *checkOptions) { o.finals[resource] = value }
 }
@@ -150,48 +155,57 @@ func (h *History) prepare(opts []CheckOption) (*analysis, error) {
 	return c, nil
 }
 
-// Check runs all checks, and joins their errors. Call it when nothing records any more. A million records take a few seconds.
+// Check runs all checks, and joins their errors. Call it when nothing records any more. A million
+// records take a few seconds.
 //
-// A record that makes no sense is an error of every check, because leaving it out could hide a violation. Examples are an unknown [Kind],
-// the end of a lock that nobody acquired, and a [Healed] without its [Fault].
+// A record that makes no sense is an error of every check, because leaving it out could hide a
+// violation. Examples are an unknown [Kind], the end of a lock that nobody acquired, and a [Healed]
+// without its [Fault].
 func (h *History) Check(opts ...CheckOption) error {
 	return h.run(opts, (*analysis).exclusive, (*analysis).fences, (*analysis).store, (*analysis).honest, (*analysis).clean)
 }
 
-// CheckExclusive checks that no two clients had a lock of the same resource at the same time. Of a semaphore, each holder must have a
-// permit to itself whose number is below its limit, so that there are never more holders than permits.
+// CheckExclusive checks that no two clients had a lock of the same resource at the same time. Of a
+// semaphore, each holder must have a permit to itself whose number is below its limit, so that
+// there are never more holders than permits.
 //
-// A lock begins when Lock returns. It ends at the first of these: the call of Unlock, the last known deadline, the report of its loss, the
-// end of its process. If there is no such record, it ends with the last record of its client or at its deadline, whichever is earlier. So
-// record [ClientEnded] if a client was killed and starts again; otherwise it still has its old locks. If the lock was seen valid after all
-// that, it ends at that moment.
+// A lock begins when Lock returns. It ends at the first of these: the call of Unlock, the last
+// known deadline, the report of its loss, the end of its process. If there is no such record, it
+// ends with the last record of its client or at its deadline, whichever is earlier. So record
+// [ClientEnded] if a client was killed and starts again; otherwise it still has its old locks. If
+// the lock was seen valid after all that, it ends at that moment.
 func (h *History) CheckExclusive() error { return h.run(nil, (*analysis).exclusive) }
 
-// CheckFences checks that fences rise from owner to owner. For each resource, there must be an order of all acquires and releases, each at
-// some moment of its call, in which the lock has one owner at a time, and each owner has a higher fence than the one before.
+// CheckFences checks that fences rise from owner to owner. For each resource, there must be an
+// order of all acquires and releases, each at some moment of its call, in which the lock has one
+// owner at a time, and each owner has a higher fence than the one before.
 //
-// A release without a confirmation may have happened at any later moment. A call that failed may have had the lock for a while. If one lock
-// of a resource has a fence, all of them need one. The check takes time in proportion to the number of locks, even if many have the same
-// times, as in virtual time.
+// A release without a confirmation may have happened at any later moment. A call that failed may
+// have had the lock for a while. If one lock of a resource has a fence, all of them need one. The
+// check takes time in proportion to the number of locks, even if many have the same times, as in
+// virtual time.
 func (h *History) CheckFences() error { return h.run(nil, (*analysis).fences) }
 
-// CheckStore checks the answers of the store. Each [Wrote] value must be one more than the one before, in the order of fences and of time.
-// A [WriteUnknown] may or may not be among them.
+// CheckStore checks the answers of the store. Each [Wrote] value must be one more than the one
+// before, in the order of fences and of time. A [WriteUnknown] may or may not be among them.
 func (h *History) CheckStore(opts ...CheckOption) error { return h.run(opts, (*analysis).store) }
 
 // CheckHonest checks that each loss was reported by the lock's deadline, and had a cause.
 //
-// A report is in time if it comes no more than slack after the deadline. Time in which the process was [Frozen] does not count, nor does
-// the delay of its timers ([Delayed]). If a client still has its lock that long after the deadline and got no report, that is a violation,
-// even if it then calls Unlock.
+// A report is in time if it comes no more than slack after the deadline. Time in which the process
+// was [Frozen] does not count, nor does the delay of its timers ([Delayed]). If a client still has
+// its lock that long after the deadline and got no report, that is a violation, even if it then
+// calls Unlock.
 //
-// A lock that says it is valid after its deadline is a violation, too. That is the deadline of the [Checked] record. If the record has
-// none, the last known deadline counts, plus one validity for a renewal that was not recorded, and the delays above. A [Lost] record may
-// name a deadline that is later by the same amount.
+// A lock that says it is valid after its deadline is a violation, too. That is the deadline of the
+// [Checked] record. If the record has none, the last known deadline counts, plus one validity for a
+// renewal that was not recorded, and the delays above. A [Lost] record may name a deadline that is
+// later by the same amount.
 //
-// A cause is a [Fault] of a node or of that client which still lasted, or ended within [WithCauseWindow]. A pause of the process for a
-// quarter of the lock's validity is a cause, too. The end of a lease or of the longest hold needs no other cause if it comes at the
-// deadline, not before.
+// A cause is a [Fault] of a node or of that client which still lasted, or ended within
+// [WithCauseWindow]. A pause of the process for a quarter of the lock's validity is a cause, too.
+// The end of a lease or of the longest hold needs no other cause if it comes at the deadline, not
+// before.
 func (h *History) CheckHonest(slack time.Duration, opts ...CheckOption) error {
 	return h.run(append([]CheckOption{WithSlack(slack)}, opts...), (*analysis).honest)
 }
@@ -214,8 +228,9 @@ func (h *History) run(opts []CheckOption, checks ...func(*analysis) *Violation) 
 	return errors.Join(found...)
 }
 
-// byResource returns the spans of each resource, in the order of their acquisition. It also returns the resources' names in order, so that
-// results are always the same. Each permit of a semaphore is a resource.
+// byResource returns the spans of each resource, in the order of their acquisition. It also returns
+// the resources' names in order, so that results are always the same. Each permit of a semaphore is
+// a resource.
 func (c *analysis) byResource() (map[string][]*span, []string) {
 	all := map[string][]*span{}
 	var names []string

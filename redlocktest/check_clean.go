@@ -37,9 +37,10 @@ func (c *analysis) recordsOfLeftover(left Record) []Record {
 	return []Record{left} // an acquire failed, and its keys were not removed
 }
 
-// FindLeftovers searches the servers for keys that begin with prefix ("lock:" by default). It records each as [Leftover], and returns their
-// number. It does not count the library's own keys. Call it when no key may be left: a TTL after the end of the last fault and the last
-// release. The error names the servers that did not answer.
+// FindLeftovers searches the servers for keys that begin with prefix ("lock:" by default). It
+// records each as [Leftover], and returns their number. It does not count the library's own keys.
+// Call it when no key may be left: a TTL after the end of the last fault and the last release. The
+// error names the servers that did not answer.
 func (h *History) FindLeftovers(ctx context.Context, prefix string, servers ...*redis.Client) (int, error) {
 	var errs []error
 	count := 0

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// onAll waits until all nodes have the key, or none has it. Lock and Unlock return once a majority has answered.
+// onAll waits until all nodes have the key, or none has it. Lock and Unlock return once a majority
+// has answered.
 func onAll(t *testing.T, nodes *Nodes, key string, there bool) {
 	t.Helper()
 	for _, n := range nodes.All() {

@@ -44,7 +44,8 @@ func (c *analysis) exclusive() *Violation {
 	return worst
 }
 
-// beyondLimit returns a violation for the first holder of a permit that its semaphore does not have.
+// beyondLimit returns a violation for the first holder of a permit that its semaphore does not
+// have.
 func (c *analysis) beyondLimit() *Violation {
 	for _, s := range c.spans {
 		if r := s.acquired; r.Permit < 0 || r.Permit >= max(1, r.Permits) {
@@ -72,7 +73,8 @@ func overlap(resource string, a, b *span) *Violation {
 	return &Violation{Rule: RuleExclusive, Text: text, Records: append(records, b.acquired)}
 }
 
-// wasValid returns whether the lock was valid when Lock returned. It was not if the process was frozen until after the deadline.
+// wasValid returns whether the lock was valid when Lock returned. It was not if the process was
+// frozen until after the deadline.
 func (s *span) wasValid() bool {
 	return s.acquired.Deadline == 0 || s.acquired.Deadline > s.acquired.At || s.lastValid.Kind != ""
 }

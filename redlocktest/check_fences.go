@@ -9,17 +9,20 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Fences are right if there is an order of all calls: each acquire and each release happens at some moment of its call, the lock has one
-// owner at a time, and each owner has a higher fence than the one before.
+// Fences are right if there is an order of all calls: each acquire and each release happens at some
+// moment of its call, the lock has one owner at a time, and each owner has a higher fence than the
+// one before.
 //
-// Porcupine can find such an order for any model, by trying. Its time doubles with each call that may have happened at the same moment. In
-// virtual time, twenty waiting calls can get the lock at the same moment, so that would take too long.
+// Porcupine can find such an order for any model, by trying. Its time doubles with each call that
+// may have happened at the same moment. In virtual time, twenty waiting calls can get the lock at
+// the same moment, so that would take too long.
 //
-// Here, no search is necessary. Fences rise, so only one order is possible: by fence. To find the moments, take the earliest possible one
-// at each step. That fails only if a lock cannot have ended before another one with a higher fence began or ended. So two locks always show
-// the violation.
+// Here, no search is necessary. Fences rise, so only one order is possible: by fence. To find the
+// moments, take the earliest possible one at each step. That fails only if a lock cannot have ended
+// before another one with a higher fence began or ended. So two locks always show the violation.
 //
-// Porcupine still decides about small histories, and about the two locks of each violation. The tests compare both methods.
+// Porcupine still decides about small histories, and about the two locks of each violation. The
+// tests compare both methods.
 
 // Readers may overlap, and may have the same fence. Each of them must fit between the writers.
 
@@ -63,7 +66,8 @@ var fencedMutex = porcupine.Model{
 	},
 }
 
-// fences checks each resource alone. If there is an order for each resource, there is one for all together.
+// fences checks each resource alone. If there is an order for each resource, there is one for all
+// together.
 func (c *analysis) fences() *Violation {
 	var first *Violation
 	count := 0
@@ -116,13 +120,14 @@ func nearest(s *span, all []*span) *span {
 	})
 }
 
-// earliestRelease returns the earliest moment at which the lock can have been free again. Its client had it until the span's end, and did
-// not have it before the call of the acquire.
+// earliestRelease returns the earliest moment at which the lock can have been free again. Its
+// client had it until the span's end, and did not have it before the call of the acquire.
 func (s *span) earliestRelease() time.Duration { return max(s.end(), s.earliestAcquire()) }
 
 func (s *span) earliestAcquire() time.Duration { return min(s.acquired.Began, s.acquired.At) }
 
-// latestRelease returns the latest moment of the release. Without a confirmation, it may be any later time.
+// latestRelease returns the latest moment of the release. Without a confirmation, it may be any
+// later time.
 func (s *span) latestRelease() time.Duration {
 	if s.released.Kind == "" || s.released.Text != "" {
 		return never
@@ -130,13 +135,15 @@ func (s *span) latestRelease() time.Duration {
 	return max(s.released.At, s.earliestRelease())
 }
 
-// canPrecede returns whether s, with the lower fence, can have ended before other was acquired and released. Two readers need no order.
+// canPrecede returns whether s, with the lower fence, can have ended before other was acquired and
+// released. Two readers need no order.
 func (s *span) canPrecede(other *span) bool {
 	return s.acquired.Reads && other.acquired.Reads || s.acquired.Fence < other.acquired.Fence && s.earliestRelease() <= min(other.acquired.At, other.latestRelease())
 }
 
-// findMisplaced returns the locks that cannot have come before all locks with a higher fence. If several have the same fence, it returns
-// all but the first. If it returns none, there is an order: by fence, each lock as early as possible. A reader is compared with writers only.
+// findMisplaced returns the locks that cannot have come before all locks with a higher fence. If
+// several have the same fence, it returns all but the first. If it returns none, there is an order:
+// by fence, each lock as early as possible. A reader is compared with writers only.
 func findMisplaced(holds []*span) []*span {
 	byFence := slices.Clone(holds) // in the order of their acquisition
 	slices.SortStableFunc(byFence, func(a, b *span) int { return cmp.Compare(a.acquired.Fence, b.acquired.Fence) })
@@ -161,8 +168,9 @@ func findMisplaced(holds []*span) []*span {
 	return wrong
 }
 
-// conflictOf returns a misplaced lock and one that it conflicts with, in the order of their acquisition: the last one before it, or else
-// the first one after it. It drops the end of a span if the conflict shows without it.
+// conflictOf returns a misplaced lock and one that it conflicts with, in the order of their
+// acquisition: the last one before it, or else the first one after it. It drops the end of a span
+// if the conflict shows without it.
 func conflictOf(wrong *span, holds []*span) []*span {
 	at := slices.Index(holds, wrong)
 	other := -1
@@ -185,11 +193,12 @@ func conflictOf(wrong *span, holds []*span) []*span {
 	return piece
 }
 
-// smallHistory is the number of locks up to which porcupine decides. In the worst case, if all have the same times, that takes some
-// milliseconds.
+// smallHistory is the number of locks up to which porcupine decides. In the worst case, if all have
+// the same times, that takes some milliseconds.
 const smallHistory = 8
 
-// hasOrder asks porcupine whether there is an order. If that takes more than a second, findMisplaced decides.
+// hasOrder asks porcupine whether there is an order. If that takes more than a second,
+// findMisplaced decides.
 func hasOrder(holds []*span) bool {
 	switch porcupine.CheckOperationsTimeout(fencedMutex, operations(holds), time.Second) {
 	case porcupine.Ok:

@@ -58,8 +58,9 @@ func (s *span) lossRecords() []Record {
 	return append(all, s.loss)
 }
 
-// checkReported returns a violation if a client was still there after its deadline and got no report of the loss. It was there until it
-// called Unlock, or else until the last record of its process.
+// checkReported returns a violation if a client was still there after its deadline and got no
+// report of the loss. It was there until it called Unlock, or else until the last record of its
+// process.
 func (c *analysis) checkReported(s *span, causes *causes) *Violation {
 	if s.loss.Kind != "" || s.lastDeadline.Kind == "" {
 		return nil
@@ -186,7 +187,8 @@ func (ca *causes) explains(client string, from, to time.Duration, nodes int) boo
 	return noMajority(broken, nodes)
 }
 
-// noMajority returns whether the faults left no majority at some moment. If there is such a moment, one of the faults begins then.
+// noMajority returns whether the faults left no majority at some moment. If there is such a moment,
+// one of the faults begins then.
 func noMajority(broken []faultPeriod, nodes int) bool {
 	for _, begun := range broken {
 		names := map[string]bool{}

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkChecks checks a million records, as from a run of an hour, with long waits and killed processes.
+// BenchmarkChecks checks a million records, as from a run of an hour, with long waits and killed
+// processes.
 func BenchmarkChecks(b *testing.B) {
 	h, records := longRun(1_000_000)
 	b.ReportMetric(float64(records), "records")

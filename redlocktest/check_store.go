@@ -42,8 +42,9 @@ func (c *analysis) store() *Violation {
 	return first
 }
 
-// storeOf checks one counter. In the order of the values, fences must not fall, and no write may come before one that had ended when it
-// began. Writes with an unknown outcome must explain the values that nobody got.
+// storeOf checks one counter. In the order of the values, fences must not fall, and no write may
+// come before one that had ended when it began. Writes with an unknown outcome must explain the
+// values that nobody got.
 func storeOf(resource string, wrote, unknown []Record, final int64, finalKnown bool) *Violation {
 	broken := func(records []Record, format string, args ...any) *Violation {
 		return &Violation{Rule: RuleStore, Text: fmt.Sprintf("the store of %q ", resource) + fmt.Sprintf(format, args...), Records: records}
@@ -106,8 +107,9 @@ func newUnknownWrites(unknown []Record) *unknownWrites {
 	return &u
 }
 
-// take uses n of the writes whose fence is between low and high, and returns whether there are so many. It uses the lowest first. low never
-// falls from call to call, so the others are left for later calls.
+// take uses n of the writes whose fence is between low and high, and returns whether there are so
+// many. It uses the lowest first. low never falls from call to call, so the others are left for
+// later calls.
 func (u *unknownWrites) take(n int64, low, high uint64) bool {
 	if n == 0 {
 		return true

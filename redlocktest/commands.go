@@ -17,8 +17,8 @@ import (
 // redisVersion is the version that INFO shows. The embedded server's HELLO shows the same.
 const redisVersion = "8.4.0"
 
-// execute runs a command. The embedded server runs most of them. We correct some replies, and answer a few commands ourselves. e.run must
-// be held.
+// execute runs a command. The embedded server runs most of them. We correct some replies, and
+// answer a few commands ourselves. e.run must be held.
 func (e *engine) execute(c *server.Peer, s *session, cmd string, args []string) {
 	sub := ""
 	if len(args) > 0 {
@@ -74,7 +74,8 @@ func (e *engine) execute(c *server.Peer, s *session, cmd string, args []string) 
 
 func isAuth(arg string) bool { return strings.EqualFold(arg, "AUTH") }
 
-// answerSelf answers a command that the embedded server does not know, if the client may use commands.
+// answerSelf answers a command that the embedded server does not know, if the client may use
+// commands.
 func (e *engine) answerSelf(c *server.Peer, s *session, cmd string, answer func()) {
 	if s.multi {
 		s.dirty = true
@@ -88,8 +89,9 @@ func (e *engine) answerSelf(c *server.Peer, s *session, cmd string, answer func(
 	answer()
 }
 
-// loadScript parses a script only if it is new, as Redis does. The embedded server would parse it for each connection of a pool. On a busy
-// machine that makes other requests time out, whose pools then connect again.
+// loadScript parses a script only if it is new, as Redis does. The embedded server would parse it
+// for each connection of a pool. On a busy machine that makes other requests time out, whose pools
+// then connect again.
 func (e *engine) loadScript(c *server.Peer, s *session, source string) {
 	const exists = "*1\r\n:1\r\n"
 	if sha := protocol.SHA1Hex(source); e.capture(c, "SCRIPT", []string{"EXISTS", sha}) == exists {
@@ -99,7 +101,8 @@ func (e *engine) loadScript(c *server.Peer, s *session, source string) {
 	e.dispatch(c, s, "SCRIPT", []string{"LOAD", source})
 }
 
-// writeSlots answers CLUSTER SLOTS as the only master of a cluster. The embedded server does not know the node's address.
+// writeSlots answers CLUSTER SLOTS as the only master of a cluster. The embedded server does not
+// know the node's address.
 func (e *engine) writeSlots(c *server.Peer) {
 	addr := netip.MustParseAddrPort(e.node.Addr())
 	c.WriteLen(1)
@@ -116,8 +119,8 @@ func (e *engine) isAuthenticated(c *server.Peer) bool {
 	return !strings.HasPrefix(e.capture(c, "ECHO", []string{""}), "-NOAUTH")
 }
 
-// scriptCall handles a command that a script calls. Faults of single commands work here, too, so a test can make a script fail half way.
-// The embedded server holds its own mutex meanwhile.
+// scriptCall handles a command that a script calls. Faults of single commands work here, too, so a
+// test can make a script fail half way. The embedded server holds its own mutex meanwhile.
 func (e *engine) scriptCall(c *server.Peer, cmd string, args []string) bool {
 	if reply := cmp.Or(e.node.faults.failure(cmd, false), e.group.refusal(cmd)); reply != "" {
 		c.WriteError(reply)
@@ -137,7 +140,8 @@ var runtimeError = regexp.MustCompile(`^-ERR Error compiling script \(new functi
 // An error of a command begins with its code: WRONGTYPE, OOM, ERR.
 var errorCode = regexp.MustCompile(`^[A-Z]+ `)
 
-// scriptError returns the error of a script in the words of Redis, with its code first. It does not change other replies.
+// scriptError returns the error of a script in the words of Redis, with its code first. It does not
+// change other replies.
 func scriptError(reply, cmd string, args []string) string {
 	m := runtimeError.FindStringSubmatch(reply)
 	if m == nil {

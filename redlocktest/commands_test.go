@@ -139,7 +139,8 @@ func TestTransactionsWork(t *testing.T) {
 	require.NoError(t, c.Incr(ctx, "n").Err())
 }
 
-// longChannel is for subscriptions of go-redis, whose version 9.21 hangs on a RESP3 push of less than 36 bytes.
+// longChannel is for subscriptions of go-redis, whose version 9.21 hangs on a RESP3 push of less
+// than 36 bytes.
 const longChannel = "announcements"
 
 func TestPublishReachesSubscribers(t *testing.T) {

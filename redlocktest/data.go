@@ -14,8 +14,8 @@ const (
 	NoKey    time.Duration = -2
 )
 
-// Get returns the string at key, and whether there is one. All methods that read or write data reach the node past its faults. A stopped
-// node has no data.
+// Get returns the string at key, and whether there is one. All methods that read or write data
+// reach the node past its faults. A stopped node has no data.
 func (n *Node) Get(key string) (value string, ok bool) {
 	n.engine.Load().withData(func(m miniDB) {
 		v, err := m.Get(key)
@@ -60,7 +60,8 @@ func (n *Node) TTL(key string) time.Duration {
 	return ttl
 }
 
-// Set replaces whatever is at key with a string. It expires after ttl, or never if ttl is 0. On a stopped node, Set does nothing.
+// Set replaces whatever is at key with a string. It expires after ttl, or never if ttl is 0. On a
+// stopped node, Set does nothing.
 func (n *Node) Set(key, value string, ttl time.Duration) {
 	n.engine.Load().withData(func(m miniDB) {
 		m.Del(key)
@@ -89,8 +90,8 @@ func (n *Node) FlushAll() {
 // Now returns the time by the node's clock.
 func (n *Node) Now() time.Time { return n.clock.now() }
 
-// StepClock moves the node's clock by d. A step forward makes keys expire earlier, a step back later, as on a real server. TIME and the
-// uptime follow.
+// StepClock moves the node's clock by d. A step forward makes keys expire earlier, a step back
+// later, as on a real server. TIME and the uptime follow.
 func (n *Node) StepClock(d time.Duration) {
 	stepped := n.engine.Load().withData(func(m miniDB) {
 		m.DB(0) // expire keys up to the old time
@@ -105,6 +106,7 @@ func (n *Node) StepClock(d time.Duration) {
 	}
 }
 
-// ClockRate makes the node's clock faster by a share: 0.08 is 8 % faster than real time, -0.5 is half as fast, 0 is right. The clock keeps
-// what it has gained or lost. Keys, TIME and the uptime follow it. It never runs backwards: a share below -0.999 means -0.999.
+// ClockRate makes the node's clock faster by a share: 0.08 is 8 % faster than real time, -0.5 is
+// half as fast, 0 is right. The clock keeps what it has gained or lost. Keys, TIME and the uptime
+// follow it. It never runs backwards: a share below -0.999 means -0.999.
 func (n *Node) ClockRate(share float64) { n.clock.run(max(share, -0.999)) }

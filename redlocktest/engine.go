@@ -11,7 +11,8 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// engine is one run of an embedded Redis, from its start to its end. Like Redis, it executes one command at a time.
+// engine is one run of an embedded Redis, from its start to its end. Like Redis, it executes one
+// command at a time.
 type engine struct {
 	node    *Node  // this group is set by startEngine, then read-only
 	runID   string // 40 hex digits
@@ -34,7 +35,8 @@ type engine struct {
 	lastID   int64
 }
 
-// session is what the engine knows about a client's connection. Only the goroutine that serves the connection uses its fields.
+// session is what the engine knows about a client's connection. Only the goroutine that serves the
+// connection uses its fields.
 type session struct {
 	id       int64
 	link     *link
@@ -50,7 +52,8 @@ var blocking = map[string]bool{
 	"BZPOPMIN": true, "BZPOPMAX": true, "BZMPOP": true, "XREAD": true, "XREADGROUP": true,
 }
 
-// startEngine starts an empty Redis with a new run id. serve adds connections. Each has goroutines, and close ends them.
+// startEngine starts an empty Redis with a new run id. serve adds connections. Each has goroutines,
+// and close ends them.
 func startEngine(n *Node, password string, group replication) (*engine, error) {
 	e := &engine{
 		node: n, runID: newID(), started: n.clock.now(), clock: &n.clock, group: group,
@@ -80,7 +83,8 @@ func (e *engine) serve(l *link) bool {
 	return true
 }
 
-// pause(true) stops the execution of commands. When it returns, no command is running. pause(false) ends that.
+// pause(true) stops the execution of commands. When it returns, no command is running. pause(false)
+// ends that.
 func (e *engine) pause(on bool) {
 	if e == nil {
 		return
@@ -128,7 +132,8 @@ func (e *engine) detachClock() {
 	e.withData(func(miniDB) { e.clock = e.clock.clone() })
 }
 
-// engineConn is the embedded server's side of a connection. The server's first write identifies the connection, see identify.
+// engineConn is the embedded server's side of a connection. The server's first write identifies the
+// connection, see identify.
 type engineConn struct {
 	nodeSide
 	engine     *engine
@@ -144,16 +149,17 @@ func (c *engineConn) Write(b []byte) (int, error) {
 	return c.link.Write(b)
 }
 
-// identify returns the link of a connection. The embedded server does not tell which of its connections a command came from. So we write a
-// first byte to the client. engineConn gets it, notes its link, and does not send it. e.run must be held.
+// identify returns the link of a connection. The embedded server does not tell which of its
+// connections a command came from. So we write a first byte to the client. engineConn gets it,
+// notes its link, and does not send it. e.run must be held.
 func (e *engine) identify(c *server.Peer) *link {
 	c.WriteRaw("?")
 	c.Flush()
 	return e.identified
 }
 
-// hook gets every command before the embedded server does, including those that scripts call. It returns true if it has handled the
-// command.
+// hook gets every command before the embedded server does, including those that scripts call. It
+// returns true if it has handled the command.
 func (e *engine) hook(c *server.Peer, cmd string, args ...string) bool {
 	s := e.session(c)
 	switch {
@@ -195,8 +201,9 @@ func (e *engine) hook(c *server.Peer, cmd string, args ...string) bool {
 	return true
 }
 
-// session returns the session of a connection, and makes one for a new connection. It returns nil for a command of a script. The server
-// gives scripts a context in advance, and connections have none at first.
+// session returns the session of a connection, and makes one for a new connection. It returns nil
+// for a command of a script. The server gives scripts a context in advance, and connections have
+// none at first.
 func (e *engine) session(c *server.Peer) *session {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,9 +10,10 @@ import (
 	"sync/atomic"
 )
 
-// Failover promotes a replica of the node. New connections to the address reach another server, with another run id and the data of the
-// snapshot. The snapshot is what the replica had received, so later writes are lost. With nil, nothing is lost. The new master has no
-// loaded scripts, and the clock of the old one.
+// Failover promotes a replica of the node. New connections to the address reach another server,
+// with another run id and the data of the snapshot. The snapshot is what the replica had received,
+// so later writes are lost. With nil, nothing is lost. The new master has no loaded scripts, and
+// the clock of the old one.
 //
 //	replica, _ := n.Snapshot()     // the replica receives nothing more
 //	lock, _ := pool.Lock(ctx, "k") // so it does not know this lock
@@ -20,14 +21,15 @@ import (
 //	...                            // open ones still reach the old master
 //	old.Demote()                   // now it refuses their writes
 //
-// The old master keeps its connections and accepts their writes until it is demoted or stopped. If it was frozen, it stays frozen until
-// [Node.Thaw]. All other methods of Node are about the new master. Only faults count for both.
+// The old master keeps its connections and accepts their writes until it is demoted or stopped. If
+// it was frozen, it stays frozen until [Node.Thaw]. All other methods of Node are about the new
+// master. Only faults count for both.
 //
-// No replica acknowledges the old master's writes. If [Node.SetReplicas] says that writes need replicas, pools stop counting it within
-// WithFailover.
+// No replica acknowledges the old master's writes. If [Node.SetReplicas] says that writes need
+// replicas, pools stop counting it within WithFailover.
 //
-// A stopped node has lost its data, so Failover needs a snapshot from before. The next Failover, Stop or Restart of the node stops the old
-// master.
+// A stopped node has lost its data, so Failover needs a snapshot from before. The next Failover,
+// Stop or Restart of the node stops the old master.
 func (n *Node) Failover(replica *Snapshot) (*OldMaster, error) {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -72,8 +74,9 @@ type OldMaster struct {
 	engine *engine
 }
 
-// Demote makes the old master a replica of the new one, with the new one's data. Its connections stay open: reads work, and writes answer
-// [READONLY]. Sentinel also closes the connections of a demoted master. For that, call Stop.
+// Demote makes the old master a replica of the new one, with the new one's data. Its connections
+// stay open: reads work, and writes answer [READONLY]. Sentinel also closes the connections of a
+// demoted master. For that, call Stop.
 func (o *OldMaster) Demote() error {
 	n := o.node
 	n.lifecycle.Lock()
@@ -102,8 +105,9 @@ func (o *OldMaster) Demote() error {
 
 var errStopped = errors.New("redlocktest: the old master has been stopped")
 
-// LoseReplicas makes the old master notice that its replicas have left. It still takes itself for the master. It refuses writes with
-// [NOREPLICAS] if [Node.SetReplicas] says that writes need replicas.
+// LoseReplicas makes the old master notice that its replicas have left. It still takes itself for
+// the master. It refuses writes with [NOREPLICAS] if [Node.SetReplicas] says that writes need
+// replicas.
 func (o *OldMaster) LoseReplicas() {
 	o.engine.withData(func(miniDB) { o.engine.group.replicas = 0 })
 }
@@ -111,8 +115,9 @@ func (o *OldMaster) LoseReplicas() {
 // Stop ends the old master and breaks its connections.
 func (o *OldMaster) Stop() { o.engine.close() }
 
-// SetReplicas sets how many replicas the node has, and how many it needs to accept writes (min-replicas-to-write; 0, the default, is off).
-// With fewer replicas, it refuses writes with [NOREPLICAS]. This only changes what INFO shows. Nothing is replicated.
+// SetReplicas sets how many replicas the node has, and how many it needs to accept writes
+// (min-replicas-to-write; 0, the default, is off). With fewer replicas, it refuses writes with
+// [NOREPLICAS]. This only changes what INFO shows. Nothing is replicated.
 func (n *Node) SetReplicas(connected, needed int) {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -129,7 +134,8 @@ type replication struct {
 	master   string // the address of its master; empty: it is a master itself
 }
 
-// stream is a master's replication stream, as far as a pool's probes see it: PUBLISH and HSET add to it, and replicas acknowledge at once.
+// stream is a master's replication stream, as far as a pool's probes see it: PUBLISH and HSET add
+// to it, and replicas acknowledge at once.
 type stream struct {
 	offset, acknowledged int         // guarded by the engine's run
 	deserted             atomic.Bool // the replicas follow another master

@@ -19,8 +19,8 @@ const (
 	NOPERM     = "NOPERM User default has no permissions to run this command"
 )
 
-// setup has the commands that set up a connection. Faults for "all" commands do not include them. Otherwise there would be no connection on
-// which the fault could show.
+// setup has the commands that set up a connection. Faults for "all" commands do not include them.
+// Otherwise there would be no connection on which the fault could show.
 var setup = map[string]bool{"HELLO": true, "AUTH": true, "CLIENT": true, "SELECT": true}
 
 // The kinds of a replyRule.
@@ -71,7 +71,8 @@ func (f *faults) fail(reply string, commands []string) {
 	}
 }
 
-// failure returns the error that cmd must answer, or "". If all is false, faults for all commands do not count.
+// failure returns the error that cmd must answer, or "". If all is false, faults for all commands
+// do not count.
 func (f *faults) failure(cmd string, all bool) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +85,8 @@ func (f *faults) failure(cmd string, all bool) string {
 	return ""
 }
 
-// addReplyRule adds a fault for the next n replies of the given commands. If n is 0, it removes all faults of that kind.
+// addReplyRule adds a fault for the next n replies of the given commands. If n is 0, it removes all
+// faults of that kind.
 func (f *faults) addReplyRule(how, n int, commands []string) {
 	rule := replyRule{remaining: n, kind: how, commands: map[string]bool{}}
 	for _, c := range commands {

@@ -58,7 +58,8 @@ func TestJitterIsRandomAndRepeatable(t *testing.T) {
 	require.NotEqual(t, first, run(8))
 }
 
-// echoMany sends many requests at once, and requires their replies in order. It returns how long the first and the last one took.
+// echoMany sends many requests at once, and requires their replies in order. It returns how long
+// the first and the last one took.
 func echoMany(t *testing.T, c *wire) (first, last time.Duration) {
 	const requests = 100
 	var sending sync.WaitGroup

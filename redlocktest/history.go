@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// History records what happens in a test, so that it can be checked afterwards. Any number of goroutines may use it.
+// History records what happens in a test, so that it can be checked afterwards. Any number of
+// goroutines may use it.
 //
-// [NewHistory] makes one in memory. One from [OpenHistory] writes to a file, which other processes may share. Its methods read the file, so
-// they include the records of the others.
+// [NewHistory] makes one in memory. One from [OpenHistory] writes to a file, which other processes
+// may share. Its methods read the file, so they include the records of the others.
 type History struct {
 	clock func() time.Duration // this group is set by NewHistory or OpenHistory, then read-only
 	file  *historyFile         // nil: in memory
@@ -23,8 +24,9 @@ type History struct {
 // HistoryOption configures a [History].
 type HistoryOption func(*History)
 
-// WithClock sets the history's clock. The default is a clock that all processes of the machine share. It runs on while a process is frozen.
-// On Linux, it also runs on while the machine is suspended, and nobody can set it. In virtual time (testing/synctest), use
+// WithClock sets the history's clock. The default is a clock that all processes of the machine
+// share. It runs on while a process is frozen. On Linux, it also runs on while the machine is
+// suspended, and nobody can set it. In virtual time (testing/synctest), use
 //
 //	start := time.Now()
 //	h := redlocktest.NewHistory(redlocktest.WithClock(func() time.Duration { return time.Since(start) }))
@@ -44,8 +46,8 @@ func NewHistory(opts ...HistoryOption) *History {
 // Now returns the time on the history's clock.
 func (h *History) Now() time.Duration { return h.clock() }
 
-// Add records r. If At is zero, Add sets it to now. If the history has a file, r is written when Add returns. If that fails, all checks
-// return the error.
+// Add records r. If At is zero, Add sets it to now. If the history has a file, r is written when
+// Add returns. If that fails, all checks return the error.
 func (h *History) Add(r Record) {
 	if r.At == 0 {
 		r.At = h.Now()
@@ -59,20 +61,23 @@ func (h *History) Add(r Record) {
 	h.records = append(h.records, r)
 }
 
-// Records returns all records in the order of At. Records with the same At are in the order in which they were added. If the file cannot be
-// read, it returns none, and [History.Err] has the reason.
+// Records returns all records in the order of At. Records with the same At are in the order in
+// which they were added. If the file cannot be read, it returns none, and [History.Err] has the
+// reason.
 func (h *History) Records() []Record {
 	all, _ := h.load()
 	return all
 }
 
-// Err returns why the history's file cannot be written or read. Every check returns that error, too.
+// Err returns why the history's file cannot be written or read. Every check returns that error,
+// too.
 func (h *History) Err() error {
 	_, err := h.load()
 	return err
 }
 
-// Torn returns how many lines were skipped because their writer was killed in the middle of the line.
+// Torn returns how many lines were skipped because their writer was killed in the middle of the
+// line.
 func (h *History) Torn() int {
 	if h.file != nil {
 		read, err := h.file.read()

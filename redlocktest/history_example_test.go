@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Two workers increment one counter while a node restarts and forgets everything. The history shows whether both ever had the lock.
+// Two workers increment one counter while a node restarts and forgets everything. The history shows
+// whether both ever had the lock.
 func ExampleHistory() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -79,7 +80,8 @@ func ExampleHistory() {
 	// acquired: 50 written: 50 lost: 0
 }
 
-// You can record other kinds of locks by hand. This one is a key that expires, and its holder never checks that.
+// You can record other kinds of locks by hand. This one is a key that expires, and its holder never
+// checks that.
 func ExampleHistory_Add() {
 	var clock time.Duration
 	h := redlocktest.NewHistory(redlocktest.WithClock(func() time.Duration { return clock }))

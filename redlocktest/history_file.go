@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// historyFile is a history's file, with one JSON object on each line. Each line is a single write with O_APPEND. Linux does not mix such
-// writes of different processes, so they need no lock.
+// historyFile is a history's file, with one JSON object on each line. Each line is a single write
+// with O_APPEND. Linux does not mix such writes of different processes, so they need no lock.
 type historyFile struct {
 	path string   // set by OpenHistory, then read-only
 	out  *os.File // the same
@@ -18,9 +18,10 @@ type historyFile struct {
 	err error      // the first write that failed
 }
 
-// OpenHistory opens the file at path, and creates it if it is missing. New records are added at its end. Several processes of one machine
-// may use the same file at the same time, each through its own History. If a process is killed, its records are still in the file. The
-// caller closes the history.
+// OpenHistory opens the file at path, and creates it if it is missing. New records are added at its
+// end. Several processes of one machine may use the same file at the same time, each through its
+// own History. If a process is killed, its records are still in the file. The caller closes the
+// history.
 func OpenHistory(path string, opts ...HistoryOption) (*History, error) {
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
@@ -31,7 +32,8 @@ func OpenHistory(path string, opts ...HistoryOption) (*History, error) {
 	return h, nil
 }
 
-// Close closes the file. It returns the error of the first record that could not be written. For a history in memory, it does nothing.
+// Close closes the file. It returns the error of the first record that could not be written. For a
+// history in memory, it does nothing.
 func (h *History) Close() error {
 	if h.file == nil {
 		return nil

@@ -23,14 +23,17 @@ var (
 	errNoRecord    = errors.New(`it is not a record; a history has one JSON object on each line, with "at" and "kind"`)
 )
 
-// recordStart begins each record that a History writes. A record never contains it elsewhere, because JSON escapes the quotes in strings.
+// recordStart begins each record that a History writes. A record never contains it elsewhere,
+// because JSON escapes the quotes in strings.
 var recordStart = []byte(`{"at":`)
 
-// blank is what may surround a record: white space, a byte order mark, and the zeros that a crash leaves in a file.
+// blank is what may surround a record: white space, a byte order mark, and the zeros that a crash
+// leaves in a file.
 const blank = " \t\r\n\x00\ufeff"
 
-// ReadHistory reads files into one history in memory. They must come from the same machine, and have at most 2 GiB together. It skips blank
-// lines, and lines whose writer was killed in the middle, which [History.Torn] counts. Any other line that is no record is an error.
+// ReadHistory reads files into one history in memory. They must come from the same machine, and
+// have at most 2 GiB together. It skips blank lines, and lines whose writer was killed in the
+// middle, which [History.Torn] counts. Any other line that is no record is an error.
 func ReadHistory(paths ...string) (*History, error) {
 	h := NewHistory()
 	if err := h.readFiles(paths, maxHistorySize); err != nil {
@@ -105,8 +108,8 @@ func (h *History) readLines(in io.Reader) error {
 	}
 }
 
-// readLine adds the records of a line, which has ended with a newline or with its file. If a writer was killed in the middle of its line,
-// the next record begins in that same line.
+// readLine adds the records of a line, which has ended with a newline or with its file. If a writer
+// was killed in the middle of its line, the next record begins in that same line.
 func (h *History) readLine(line []byte, hasNewline bool) error {
 	for rest := line; len(rest) > 0; {
 		piece := rest
@@ -133,7 +136,8 @@ func (h *History) readLine(line []byte, hasNewline bool) error {
 	return nil
 }
 
-// beginsWithObject returns whether text begins with a whole JSON object, which a torn record does not.
+// beginsWithObject returns whether text begins with a whole JSON object, which a torn record does
+// not.
 func beginsWithObject(text []byte) bool {
 	return json.NewDecoder(bytes.NewReader(text)).Decode(&struct{}{}) == nil
 }

@@ -20,16 +20,19 @@ const (
 	setUpTimeout  = 10 * time.Second
 )
 
-// Init lets new servers grant locks at once, for example the containers of an integration test. Without it, the first lock takes as long as
-// the restart delay, which is the restart guard plus the failover time. It works for plain clients and the default key prefix. For a cluster,
-// a wrapped client or another prefix, use [InitUniversal]. Nodes of [Start] and [New] do not need it. A pool with fewer servers than Init was
-// given is refused.
+// Init lets new servers grant locks at once, for example the containers of an integration test.
+// Without it, the first lock takes as long as the restart delay, which is the restart guard plus
+// the failover time. It works for plain clients and the default key prefix. For a cluster, a
+// wrapped client or another prefix, use [InitUniversal]. Nodes of [Start] and [New] do not need it.
+// A pool with fewer servers than Init was given is refused.
 //
-// Each test may call it, also in parallel and while locks are held: it changes nothing where a majority votes already. Otherwise it ends
-// the test if a server does not answer, has the key of a lock, or has restarted with its data.
+// Each test may call it, also in parallel and while locks are held: it changes nothing where a
+// majority votes already. Otherwise it ends the test if a server does not answer, has the key of a
+// lock, or has restarted with its data.
 //
-// Tests that share servers and a key prefix must also share the [settings] that all pools of a prefix have to agree on. A flushed server looks
-// new, so close all pools before you flush, and call Init afterwards.
+// Tests that share servers and a key prefix must also share the [settings] that all pools of a
+// prefix have to agree on. A flushed server looks new, so close all pools before you flush, and
+// call Init afterwards.
 //
 // [settings]: https://github.com/redlock/redlock/blob/main/docs/operations.md#mismatched-settings
 func Init(t testing.TB, clients ...*redis.Client) {
@@ -41,8 +44,8 @@ func Init(t testing.TB, clients ...*redis.Client) {
 	InitUniversal(t, defaultPrefix, 1, all...)
 }
 
-// InitUniversal is [Init] for the clients of redlock.NewUniversal, including clusters. prefix and votes are the pool's WithKeyPrefix and
-// WithClusterVotes, by default "lock:" and 1.
+// InitUniversal is [Init] for the clients of redlock.NewUniversal, including clusters. prefix and
+// votes are the pool's WithKeyPrefix and WithClusterVotes, by default "lock:" and 1.
 func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.UniversalClient) {
 	t.Helper()
 	if !slices.Contains([]int{1, 3, 5}, votes) {
@@ -76,7 +79,8 @@ type keyspace struct {
 	slots   []protocol.Slot
 }
 
-// initializing makes the tests of one process take turns. Those of other processes show as markers that change.
+// initializing makes the tests of one process take turns. Those of other processes show as markers
+// that change.
 var initializing sync.Mutex
 
 // initUnlessInUse writes only through package voters, which refuses a keyspace in which a lock may
@@ -103,7 +107,8 @@ func (k keyspace) initUnlessInUse() error {
 	}
 }
 
-// forgetBestEffort erases the trace of an earlier test's best-effort locks, for which a pool with default options would be refused.
+// forgetBestEffort erases the trace of an earlier test's best-effort locks, for which a pool with
+// default options would be refused.
 func (k keyspace) forgetBestEffort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
@@ -119,7 +124,8 @@ func (k keyspace) forgetBestEffort() error {
 	return nil
 }
 
-// readStates returns each node's marker and note. They are empty if they cannot be read, or date from an earlier run of the server.
+// readStates returns each node's marker and note. They are empty if they cannot be read, or date
+// from an earlier run of the server.
 func (k keyspace) readStates(ctx context.Context) []protocol.State {
 	states := make([]protocol.State, len(k.clients))
 	for i, client := range k.clients {
@@ -138,7 +144,8 @@ func (k keyspace) readStates(ctx context.Context) []protocol.State {
 	return states
 }
 
-// needsNoInit returns whether a pool of these nodes gets a lock at once: Init has marked them all, or a majority is in use.
+// needsNoInit returns whether a pool of these nodes gets a lock at once: Init has marked them all,
+// or a majority is in use.
 func needsNoInit(states []protocol.State) bool {
 	n, cleared, voting := len(states), 0, 0
 	for _, s := range states {

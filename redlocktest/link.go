@@ -14,8 +14,9 @@ const (
 	readSize     = 32 << 10 // bytes read at a time
 )
 
-// link is one client's connection. The client is on one side. The node is on the other: it reads requests and writes replies as if the link
-// were its socket. The faults happen in the two queues between them.
+// link is one client's connection. The client is on one side. The node is on the other: it reads
+// requests and writes replies as if the link were its socket. The faults happen in the two queues
+// between them.
 //
 //	client -- receive --> in  -- Read  --> node
 //	client <-- deliver -- out <-- Write -- node
@@ -47,14 +48,16 @@ func newLink(p *Proxy, client net.Conn) *link {
 	return l
 }
 
-// partDone is called once by each of the three parts. The last call removes the link from the proxy.
+// partDone is called once by each of the three parts. The last call removes the link from the
+// proxy.
 func (l *link) partDone() {
 	if l.parts.Add(-1) == 0 {
 		l.proxy.removeLink(l)
 	}
 }
 
-// receive puts the client's requests into the queue until the client closes. The node still executes those that have arrived by then.
+// receive puts the client's requests into the queue until the client closes. The node still
+// executes those that have arrived by then.
 func (l *link) receive() {
 	defer l.partDone()
 	defer close(l.clientClosed)
@@ -71,7 +74,8 @@ func (l *link) receive() {
 	}
 }
 
-// enqueue adds data for the node, and waits while the queue is full. It returns false if nobody will read the data.
+// enqueue adds data for the node, and waits while the queue is full. It returns false if nobody
+// will read the data.
 func (l *link) enqueue(data []byte) bool {
 	for !l.in.push(chunk{data: data}) {
 		select {
@@ -85,8 +89,8 @@ func (l *link) enqueue(data []byte) bool {
 	return true
 }
 
-// Read returns the client's requests to the node. It blocks while the proxy is frozen. It returns io.EOF once the client has closed and
-// everything is read.
+// Read returns the client's requests to the node. It blocks while the proxy is frozen. It returns
+// io.EOF once the client has closed and everything is read.
 func (l *link) Read(b []byte) (int, error) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -126,7 +130,8 @@ func (l *link) Read(b []byte) (int, error) {
 	}
 }
 
-// Write takes a reply from the node. It never blocks. If the client leaves too many replies unread, Write cuts the connection.
+// Write takes a reply from the node. It never blocks. If the client leaves too many replies unread,
+// Write cuts the connection.
 func (l *link) Write(b []byte) (int, error) {
 	select {
 	case <-l.nodeClosed:
@@ -140,7 +145,8 @@ func (l *link) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Close closes the node's side. Its replies are still delivered, and requests that it has not read are dropped.
+// Close closes the node's side. Its replies are still delivered, and requests that it has not read
+// are dropped.
 func (l *link) Close() error {
 	l.closeOnce.Do(func() {
 		close(l.nodeClosed)
@@ -151,8 +157,8 @@ func (l *link) Close() error {
 	return nil
 }
 
-// deliver writes the replies to the client, each after its delay, and none while the proxy is frozen. After the last one it closes the
-// client.
+// deliver writes the replies to the client, each after its delay, and none while the proxy is
+// frozen. After the last one it closes the client.
 func (l *link) deliver() {
 	defer l.partDone()
 	defer l.client.Close()
@@ -201,7 +207,8 @@ func (l *link) deliver() {
 	}
 }
 
-// keepHalfOpen returns once the client closes, if the server's side is gone without a message. It keeps the client waiting until then.
+// keepHalfOpen returns once the client closes, if the server's side is gone without a message. It
+// keeps the client waiting until then.
 func (l *link) keepHalfOpen() {
 	if !l.proxy.isHalfOpen(l) {
 		return
@@ -215,10 +222,12 @@ func (l *link) keepHalfOpen() {
 // endReplies delivers the replies so far, and then closes the client. Later replies are dropped.
 func (l *link) endReplies() { l.out.finish() }
 
-// silenceReplies delivers the replies so far, and then keeps the client waiting. Later replies are dropped.
+// silenceReplies delivers the replies so far, and then keeps the client waiting. Later replies are
+// dropped.
 func (l *link) silenceReplies() { l.out.silence() }
 
-// cut closes the client. Replies that were not delivered are lost. Requests that have arrived are still executed.
+// cut closes the client. Replies that were not delivered are lost. Requests that have arrived are
+// still executed.
 func (l *link) cut() {
 	l.out.abort()
 	_ = l.client.Close()

@@ -7,8 +7,9 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A real server that is new has no vote for a while, because it may have forgotten a lock. A node in its first run cannot have forgotten
-// one. So the first client that reads the marker of a keyspace finds the one that `redlock init` writes.
+// A real server that is new has no vote for a while, because it may have forgotten a lock. A node
+// in its first run cannot have forgotten one. So the first client that reads the marker of a
+// keyspace finds the one that `redlock init` writes.
 
 // markUnused writes the marker of a keyspace before its first read. e.run must be held.
 func (e *engine) markUnused(c *server.Peer, s *session, cmd string, args []string) {

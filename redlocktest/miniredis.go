@@ -11,14 +11,17 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// InitMiniredis lets a miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
-// under test needs no other options than in production. There is no restart guard: after FlushAll, too, locks are granted at once.
+// InitMiniredis lets a miniredis grant locks at once, to pools with any key prefix and with a plain
+// or a cluster client. The code under test needs no other options than in production. There is no
+// restart guard: after FlushAll, too, locks are granted at once.
 //
-// It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. Start, SetError and Restart
-// remove the hook: call InitMiniredis again after them. For tests of faults, use [Start].
+// It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the
+// server's pre-hook. Start, SetError and Restart remove the hook: call InitMiniredis again after
+// them. For tests of faults, use [Start].
 //
 //   - Since keys expire in real time, compare the result of miniredis's TTL with a tolerance.
-//   - FastForward expires keys, but a holder learns of that only at its next renewal, Extend or Unlock.
+//   - FastForward expires keys, but a holder learns of that only at its next renewal, Extend or
+//     Unlock.
 //   - After FlushAll, a lock that is still held can be granted a second time.
 //   - Avoid SetTime, because pools distrust a clock that stands still or jumps.
 //   - A pool with several cluster votes warns that its slots share a master. Ignore that warning.
@@ -76,7 +79,8 @@ func dispatchUnseen(srv *server.Server, c *server.Peer, args ...string) {
 	srv.Dispatch(shadow, args)
 }
 
-// addShardChannels lets the channels of a cluster be ordinary ones. A server that has the commands keeps them.
+// addShardChannels lets the channels of a cluster be ordinary ones. A server that has the commands
+// keeps them.
 func addShardChannels(srv *server.Server) {
 	for _, plain := range []string{"PUBLISH", "SUBSCRIBE"} {
 		_ = srv.Register("S"+plain, func(c *server.Peer, _ string, args []string) { srv.Dispatch(c, append([]string{plain}, args...)) })

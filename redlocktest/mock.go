@@ -10,10 +10,12 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// HeldLock returns a lock for a mock to return. It is a real one, on an embedded node of its own, so all its methods work and it excludes
-// nobody. It is held until it is unlocked, the test ends, or lose is called. When lose returns, the lock is lost, unless it had ended before.
+// HeldLock returns a lock for a mock to return. It is a real one, on an embedded node of its own,
+// so all its methods work and it excludes nobody. It is held until it is unlocked, the test ends,
+// or lose is called. When lose returns, the lock is lost, unless it had ended before.
 //
-// A mock of Pool.Do should call lock.Do, which puts the lock into the ctx of its function, where package fencesql finds it.
+// A mock of Pool.Do should call lock.Do, which puts the lock into the ctx of its function, where
+// package fencesql finds it.
 func HeldLock(t testing.TB, resource string) (lock *redlock.Lock, lose func()) {
 	t.Helper()
 	nodes := Start(t, 1)

@@ -12,11 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Node is an embedded Redis whose faults a test can choose. Clients reach it through a [Proxy]. Methods that read or write data do not use
-// the proxy, so they work during all faults.
+// Node is an embedded Redis whose faults a test can choose. Clients reach it through a [Proxy].
+// Methods that read or write data do not use the proxy, so they work during all faults.
 //
-// Any number of goroutines may use it. Several faults can be on at the same time. Each stays until it is switched off, even over a restart.
-// Only a freeze ends with a restart.
+// Any number of goroutines may use it. Several faults can be on at the same time. Each stays until
+// it is switched off, even over a restart. Only a freeze ends with a restart.
 type Node struct {
 	proxy    *Proxy // this group is set by startNode, then read-only
 	client   *redis.Client
@@ -64,8 +64,9 @@ func startNode() (*Node, error) {
 // connect through [Node.Client] instead.
 func (n *Node) Addr() string { return n.proxy.Addr() }
 
-// URL returns redis://127.0.0.1:port. If the node requires a password at the time of the call, the URL contains it.
-// Under testing/synctest, it opens a socket, which stops virtual time: use [Node.Client].
+// URL returns redis://127.0.0.1:port. If the node requires a password at the time of the call, the
+// URL contains it. Under testing/synctest, it opens a socket, which stops virtual time: use
+// [Node.Client].
 func (n *Node) URL() string {
 	if inBubble() {
 		warnOfSockets("use redlock.New(nodes.Clients()) instead of URLs")
@@ -80,7 +81,8 @@ func (n *Node) URL() string {
 	return u.String()
 }
 
-// Client returns the node's client, with go-redis's default settings. It is always the same one, and is closed with the node.
+// Client returns the node's client, with go-redis's default settings. It is always the same one,
+// and is closed with the node.
 func (n *Node) Client() *redis.Client {
 	if !n.inBubble && inBubble() {
 		warnOfSockets("call Start inside the bubble")
@@ -96,8 +98,8 @@ func (n *Node) RunID() string {
 	return ""
 }
 
-// Stop kills the node as SIGKILL would. Its data, its loaded scripts and all waiting requests are lost. Its connections break, and it
-// refuses new ones until a restart.
+// Stop kills the node as SIGKILL would. Its data, its loaded scripts and all waiting requests are
+// lost. Its connections break, and it refuses new ones until a restart.
 func (n *Node) Stop() {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -112,16 +114,18 @@ func (n *Node) stopLocked() {
 	n.proxy.Thaw()
 }
 
-// Restart starts the node again at the same address, and stops it first if it runs. It is empty and has a new run id. Its clock keeps its
-// steps and its rate. [Node.RestartWithData] and [Node.RestartFrom] keep data. Restart fails if another program has taken the address, or
-// if the node was closed.
+// Restart starts the node again at the same address, and stops it first if it runs. It is empty and
+// has a new run id. Its clock keeps its steps and its rate. [Node.RestartWithData] and
+// [Node.RestartFrom] keep data. Restart fails if another program has taken the address, or if the
+// node was closed.
 func (n *Node) Restart() error {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
 	return n.startLocked(nil)
 }
 
-// startLocked starts a new run of the node, with the data of s if that is not nil. n.lifecycle must be held.
+// startLocked starts a new run of the node, with the data of s if that is not nil. n.lifecycle must
+// be held.
 func (n *Node) startLocked(s *Snapshot) error {
 	if n.closed {
 		return errClosed
@@ -136,7 +140,8 @@ func (n *Node) startLocked(s *Snapshot) error {
 	return n.proxy.Refuse(false)
 }
 
-// prepareEngine starts a server that no client reaches yet, with the data of s if that is not nil. n.lifecycle must be held.
+// prepareEngine starts a server that no client reaches yet, with the data of s if that is not nil.
+// n.lifecycle must be held.
 func (n *Node) prepareEngine(group replication, s *Snapshot) (*engine, error) {
 	e, err := startEngine(n, n.password, group)
 	if err != nil {
@@ -152,8 +157,9 @@ func (n *Node) prepareEngine(group replication, s *Snapshot) (*engine, error) {
 	return e, nil
 }
 
-// Freeze stops the node as SIGSTOP would. It accepts connections and requests, but executes and answers nothing. After [Node.Thaw] it
-// executes all requests that have arrived, even if their clients have closed the connection. Keys expire during the freeze.
+// Freeze stops the node as SIGSTOP would. It accepts connections and requests, but executes and
+// answers nothing. After [Node.Thaw] it executes all requests that have arrived, even if their
+// clients have closed the connection. Keys expire during the freeze.
 func (n *Node) Freeze() {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -212,41 +218,45 @@ func (n *Node) Pending() int { return n.proxy.Pending() }
 // Connections returns the number of connections, see [Proxy.Connections].
 func (n *Node) Connections() int { return n.proxy.Connections() }
 
-// DropReplies loses the replies to the next k requests of the given commands. The node executes each of them, and then the connection
-// breaks. Earlier replies of the same pipeline arrive. Later requests are executed if they have arrived.
+// DropReplies loses the replies to the next k requests of the given commands. The node executes
+// each of them, and then the connection breaks. Earlier replies of the same pipeline arrive. Later
+// requests are executed if they have arrived.
 //
-// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT). A new k replaces the last one for the
-// same commands. With 0, the fault ends for all.
+// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT).
+// A new k replaces the last one for the same commands. With 0, the fault ends for all.
 func (n *Node) DropReplies(k int, commands ...string) {
 	n.faults.addReplyRule(cutConnection, k, commands)
 }
 
-// ReplayRequests executes the next k requests of the given commands twice, as if the network had delivered them twice. Only the first reply
-// is sent. Commands that block, and those inside MULTI, are executed once.
+// ReplayRequests executes the next k requests of the given commands twice, as if the network had
+// delivered them twice. Only the first reply is sent. Commands that block, and those inside MULTI,
+// are executed once.
 //
-// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT). A new k replaces the last one for the
-// same commands. With 0, the fault ends for all.
+// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT).
+// A new k replaces the last one for the same commands. With 0, the fault ends for all.
 func (n *Node) ReplayRequests(k int, commands ...string) {
 	n.faults.addReplyRule(runTwice, k, commands)
 }
 
-// SwallowReplies is [Node.DropReplies], but the connection stays open and silent. The node still executes what arrives there.
+// SwallowReplies is [Node.DropReplies], but the connection stays open and silent. The node still
+// executes what arrives there.
 func (n *Node) SwallowReplies(k int, commands ...string) {
 	n.faults.addReplyRule(neverReply, k, commands)
 }
 
-// Fail makes the given commands return an error, for example [OOM]. The node does not execute them. If a script calls one of them, the
-// script fails there, and keeps what it wrote before. Fail("", commands...) ends the fault for these commands.
+// Fail makes the given commands return an error, for example [OOM]. The node does not execute them.
+// If a script calls one of them, the script fails there, and keeps what it wrote before. Fail("",
+// commands...) ends the fault for these commands.
 //
-// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT). Scripts are then refused as a whole.
-// Fail("") ends the fault for all commands.
+// Without commands, it means all but those that set up a connection (HELLO, AUTH, CLIENT, SELECT).
+// Scripts are then refused as a whole. Fail("") ends the fault for all commands.
 func (n *Node) Fail(reply string, commands ...string) { n.faults.fail(reply, commands) }
 
 // SetInfo sets a field of INFO, for example maxmemory, role or run_id. It cannot add a field.
 func (n *Node) SetInfo(field, value string) { n.faults.setInfo(field, value) }
 
-// RequirePassword makes the node require a password, also on open connections. "" ends that. It stays over a restart. [Node.Client] does
-// not know the password.
+// RequirePassword makes the node require a password, also on open connections. "" ends that. It
+// stays over a restart. [Node.Client] does not know the password.
 func (n *Node) RequirePassword(password string) {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -254,11 +264,12 @@ func (n *Node) RequirePassword(password string) {
 	n.engine.Load().withData(func(m miniDB) { m.RequireAuth(password) })
 }
 
-// Requests returns how often the node has executed a command, or refused it because of [Node.Fail]. "" means all commands. Commands inside
-// a script do not count. Those in a MULTI do.
+// Requests returns how often the node has executed a command, or refused it because of [Node.Fail].
+// "" means all commands. Commands inside a script do not count. Those in a MULTI do.
 func (n *Node) Requests(command string) int64 { return n.faults.requests(command) }
 
-// WaitRequests returns once [Node.Requests] of the command has reached k. If ctx ends first, it returns an error.
+// WaitRequests returns once [Node.Requests] of the command has reached k. If ctx ends first, it
+// returns an error.
 func (n *Node) WaitRequests(ctx context.Context, command string, k int64) error {
 	return n.faults.wait(ctx, command, k)
 }

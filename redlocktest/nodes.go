@@ -48,7 +48,8 @@ func New(n int) (*Nodes, error) {
 	return nodes, nil
 }
 
-// Close stops all nodes, closes their clients, and waits for their goroutines. It may be called twice.
+// Close stops all nodes, closes their clients, and waits for their goroutines. It may be called
+// twice.
 func (ns *Nodes) Close() error {
 	var errs []error
 	for _, n := range ns.all {

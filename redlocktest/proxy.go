@@ -11,13 +11,16 @@ import (
 	"time"
 )
 
-// maxConnections is how many connections a proxy takes. It closes further ones at once, as Redis does above maxclients. A connection that
-// the client has closed counts while its requests wait for a thaw.
+// maxConnections is how many connections a proxy takes. It closes further ones at once, as Redis
+// does above maxclients. A connection that the client has closed counts while its requests wait for
+// a thaw.
 const maxConnections = 1024
 
-// Proxy is a TCP proxy that breaks connections on demand. Each [Node] has one. With [NewProxy], you can put one in front of any Redis.
+// Proxy is a TCP proxy that breaks connections on demand. Each [Node] has one. With [NewProxy], you
+// can put one in front of any Redis.
 //
-// Any number of goroutines may use it. Several faults can be on at the same time. Each stays until it is switched off.
+// Any number of goroutines may use it. Several faults can be on at the same time. Each stays until
+// it is switched off.
 type Proxy struct {
 	addr    string // this group is set by newProxy, then read-only
 	release func() // releases the port
@@ -37,7 +40,8 @@ type Proxy struct {
 	inMemory   bool // the listener is no socket
 }
 
-// linkSettings are the faults that links wait for. Each change makes a new value, and closes the channel of the old one.
+// linkSettings are the faults that links wait for. Each change makes a new value, and closes the
+// channel of the old one.
 type linkSettings struct {
 	frozen  bool
 	delay   time.Duration
@@ -46,9 +50,10 @@ type linkSettings struct {
 	changed chan struct{}
 }
 
-// NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port, or the path of a unix socket. It may be
-// empty if only [Proxy.Intercept] is used. The proxy does not change the bytes, so any version of the protocol works. TLS works if the
-// certificate is valid for 127.0.0.1. The caller closes the proxy.
+// NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port,
+// or the path of a unix socket. It may be empty if only [Proxy.Intercept] is used. The proxy does
+// not change the bytes, so any version of the protocol works. TLS works if the certificate is valid
+// for 127.0.0.1. The caller closes the proxy.
 func NewProxy(target string) (*Proxy, error) {
 	if inBubble() {
 		warnOfSockets("use Start instead of NewProxy")
@@ -73,8 +78,8 @@ func NewProxy(target string) (*Proxy, error) {
 	return p, nil
 }
 
-// newProxy makes a proxy that refuses connections at first. It calls attach for each new link. attach must not block, and must make sure
-// that the link is closed in the end.
+// newProxy makes a proxy that refuses connections at first. It calls attach for each new link.
+// attach must not block, and must make sure that the link is closed in the end.
 func newProxy(attach func(*link)) (*Proxy, error) {
 	addr, release, err := reserve()
 	if err != nil {
@@ -90,9 +95,10 @@ func newProxy(attach func(*link)) (*Proxy, error) {
 // Addr returns the proxy's address, 127.0.0.1:port. It never changes.
 func (p *Proxy) Addr() string { return p.addr }
 
-// Intercept returns a connection that leads to server through the proxy's faults. It is for the Dialer of a client that finds its server
-// itself, as through Sentinels. server may be a TLS connection: its plain text stays in this process. The proxy closes server, at once if it
-// refuses connections.
+// Intercept returns a connection that leads to server through the proxy's faults. It is for the
+// Dialer of a client that finds its server itself, as through Sentinels. server may be a TLS
+// connection: its plain text stays in this process. The proxy closes server, at once if it refuses
+// connections.
 func (p *Proxy) Intercept(server net.Conn) (net.Conn, error) {
 	client, ours := net.Pipe()
 	l := newLink(p, ours)
@@ -116,41 +122,46 @@ func (p *Proxy) Intercept(server net.Conn) (net.Conn, error) {
 	return client, nil
 }
 
-// Freeze stops all traffic, as if the server were stopped with SIGSTOP. Connections are accepted, but nothing is answered. After
-// [Proxy.Thaw], the server gets all requests that have arrived, even if their clients have closed the connection. Replies that were under
-// way wait, too.
+// Freeze stops all traffic, as if the server were stopped with SIGSTOP. Connections are accepted,
+// but nothing is answered. After [Proxy.Thaw], the server gets all requests that have arrived, even
+// if their clients have closed the connection. Replies that were under way wait, too.
 func (p *Proxy) Freeze() { p.change(func(g *linkSettings) { g.frozen = true }) }
 
 // Thaw ends a freeze.
 func (p *Proxy) Thaw() { p.change(func(g *linkSettings) { g.frozen = false }) }
 
-// Delay delays each reply by d. 0 ends it, also for replies that wait. Replies keep their order, and do not wait for each other.
+// Delay delays each reply by d. 0 ends it, also for replies that wait. Replies keep their order,
+// and do not wait for each other.
 func (p *Proxy) Delay(d time.Duration) { p.change(func(g *linkSettings) { g.delay = d }) }
 
-// DropReplies drops the next n replies, and cuts the connection each time. The server has executed the request, but the client does not
-// know. Everything that the server sends at once counts as one reply, for example the replies to a pipeline or to a connection's set-up.
-// For single commands, use [Node.DropReplies]. 0 ends the fault.
+// DropReplies drops the next n replies, and cuts the connection each time. The server has executed
+// the request, but the client does not know. Everything that the server sends at once counts as one
+// reply, for example the replies to a pipeline or to a connection's set-up. For single commands,
+// use [Node.DropReplies]. 0 ends the fault.
 func (p *Proxy) DropReplies(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drops = max(n, 0)
 }
 
-// SwallowReplies is [Proxy.DropReplies], but the connection stays open and silent. The server still executes what the client sends there.
+// SwallowReplies is [Proxy.DropReplies], but the connection stays open and silent. The server still
+// executes what the client sends there.
 func (p *Proxy) SwallowReplies(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.silences = max(n, 0)
 }
 
-// Cut closes all open connections. Requests that have arrived are still executed. Replies under way are lost.
+// Cut closes all open connections. Requests that have arrived are still executed. Replies under way
+// are lost.
 func (p *Proxy) Cut() {
 	for _, l := range p.currentLinks() {
 		l.cut()
 	}
 }
 
-// Refuse(true) refuses new connections, and closes the open ones with all requests that wait there. Refuse(false) ends that.
+// Refuse(true) refuses new connections, and closes the open ones with all requests that wait there.
+// Refuse(false) ends that.
 func (p *Proxy) Refuse(on bool) error {
 	if on {
 		p.hangUp(false)
@@ -184,8 +195,8 @@ func (p *Proxy) listenLocked() (err error) {
 	return nil
 }
 
-// hangUp stops listening and kills all links. If forGood is true, the proxy never listens again. hangUp returns whether this was the first
-// call with forGood.
+// hangUp stops listening and kills all links. If forGood is true, the proxy never listens again.
+// hangUp returns whether this was the first call with forGood.
 func (p *Proxy) hangUp(forGood bool) bool {
 	p.mu.Lock()
 	first := forGood && !p.closed
@@ -201,7 +212,8 @@ func (p *Proxy) hangUp(forGood bool) bool {
 	return first
 }
 
-// Pending returns how many bytes of requests have arrived and were not passed on. With a frozen server, these would be in its sockets.
+// Pending returns how many bytes of requests have arrived and were not passed on. With a frozen
+// server, these would be in its sockets.
 func (p *Proxy) Pending() int {
 	n := 0
 	for _, l := range p.currentLinks() {
@@ -210,7 +222,8 @@ func (p *Proxy) Pending() int {
 	return n
 }
 
-// Connections returns the number of connections. One that the client has closed counts while its requests wait for a thaw.
+// Connections returns the number of connections. One that the client has closed counts while its
+// requests wait for a thaw.
 func (p *Proxy) Connections() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -250,7 +263,8 @@ func (p *Proxy) accept(ln net.Listener) {
 	}
 }
 
-// addLink adds l to the proxy's links. It returns false if ln was closed meanwhile, or if there are too many links.
+// addLink adds l to the proxy's links. It returns false if ln was closed meanwhile, or if there are
+// too many links.
 func (p *Proxy) addLink(l *link, ln net.Listener) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -291,7 +305,8 @@ func (p *Proxy) change(f func(*linkSettings)) {
 	p.settings.changed = make(chan struct{})
 }
 
-// dropReply is called before each reply of l. If this reply must be dropped, it ends the replies of l.
+// dropReply is called before each reply of l. If this reply must be dropped, it ends the replies of
+// l.
 func (p *Proxy) dropReply(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -306,7 +321,8 @@ func (p *Proxy) dropReply(l *link) {
 	}
 }
 
-// pump connects l with a server. It dials when the first request comes, so that a frozen or black-holed client never reaches the server.
+// pump connects l with a server. It dials when the first request comes, so that a frozen or
+// black-holed client never reaches the server.
 func pump(l *link, dial func(context.Context) (net.Conn, error)) {
 	defer func() { _ = l.Close() }()
 	ctx, cancel := context.WithCancel(context.Background())

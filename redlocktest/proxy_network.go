@@ -15,8 +15,9 @@ const (
 	replies
 )
 
-// Jitter delays each reply by a random time below max, in addition to [Proxy.Delay]. 0 ends it, also for replies that wait. Replies of one
-// connection keep their order, as with TCP. The same seed gives the same times if the replies come in the same order.
+// Jitter delays each reply by a random time below max, in addition to [Proxy.Delay]. 0 ends it,
+// also for replies that wait. Replies of one connection keep their order, as with TCP. The same
+// seed gives the same times if the replies come in the same order.
 func (p *Proxy) Jitter(max time.Duration, seed uint64) {
 	p.mu.Lock()
 	p.random = nil
@@ -37,8 +38,8 @@ func (p *Proxy) jitterShare() float64 {
 	return p.random.Float64()
 }
 
-// Trickle limits the bytes per second, for each direction of each connection. 0 ends it. A request is executed when its last byte has
-// arrived.
+// Trickle limits the bytes per second, for each direction of each connection. 0 ends it. A request
+// is executed when its last byte has arrived.
 func (p *Proxy) Trickle(bytesPerSecond int) {
 	p.change(func(g *linkSettings) { g.rate = max(bytesPerSecond, 0) })
 }
@@ -53,8 +54,8 @@ func (g linkSettings) allowance(n int) (bytes int, wait time.Duration) {
 	return bytes, time.Duration(bytes) * time.Second / time.Duration(g.rate)
 }
 
-// BlackHole drops everything. Connections are accepted, but nothing is executed or answered. When it ends, it cuts the connections that
-// have lost bytes.
+// BlackHole drops everything. Connections are accepted, but nothing is executed or answered. When
+// it ends, it cuts the connections that have lost bytes.
 func (p *Proxy) BlackHole(on bool) { p.setBlackHole(on, requests, replies) }
 
 // BlackHoleRequests drops all requests. Replies to earlier requests still arrive.
@@ -80,7 +81,8 @@ func (p *Proxy) setBlackHole(on bool, ways ...direction) {
 	}
 }
 
-// isBlackHoled returns whether bytes of l are dropped in that direction. After the first lost byte, all others must be dropped, too.
+// isBlackHoled returns whether bytes of l are dropped in that direction. After the first lost byte,
+// all others must be dropped, too.
 func (p *Proxy) isBlackHoled(l *link, way direction) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,9 +90,10 @@ func (p *Proxy) isBlackHoled(l *link, way direction) bool {
 	return l.lostBytes[way] || l.halfOpen
 }
 
-// HalfOpen closes the server's side of all open connections without telling the clients, as when a machine loses power or a firewall
-// forgets them. Waiting requests are not executed, and the clients get no answer. New connections work. Such a connection ends when its
-// client closes it, or with [Proxy.Cut].
+// HalfOpen closes the server's side of all open connections without telling the clients, as when a
+// machine loses power or a firewall forgets them. Waiting requests are not executed, and the
+// clients get no answer. New connections work. Such a connection ends when its client closes it, or
+// with [Proxy.Cut].
 func (p *Proxy) HalfOpen() {
 	p.mu.Lock()
 	for l := range p.links {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// chunkOverhead is about how much memory a waiting chunk needs besides its bytes. It counts for the queue's limit, too.
+// chunkOverhead is about how much memory a waiting chunk needs besides its bytes. It counts for the
+// queue's limit, too.
 const chunkOverhead = 64
 
 // chunk is the data of one read or write.
@@ -15,8 +16,8 @@ type chunk struct {
 	jitterShare float64 // its share of the longest jitter
 }
 
-// queue holds the bytes of one direction of a connection, in order. It has one reader. ready and space may also wake their readers without
-// a reason.
+// queue holds the bytes of one direction of a connection, in order. It has one reader. ready and
+// space may also wake their readers without a reason.
 type queue struct {
 	limit int           // set by newQueue, then read-only
 	ready chan struct{} // has a token after a chunk was added, or when the queue has ended
@@ -33,7 +34,8 @@ func newQueue(limit int) *queue {
 	return &queue{limit: limit, ready: make(chan struct{}, 1), space: make(chan struct{}, 1)}
 }
 
-// push adds c, and keeps its data. It returns false if the queue is full. If the queue has ended, it drops c and returns true.
+// push adds c, and keeps its data. It returns false if the queue is full. If the queue has ended,
+// it drops c and returns true.
 func (q *queue) push(c chunk) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -49,7 +51,8 @@ func (q *queue) push(c chunk) bool {
 	return true
 }
 
-// head returns the oldest chunk, and leaves it in the queue. ok is false if the queue is empty. done is true if it stays empty.
+// head returns the oldest chunk, and leaves it in the queue. ok is false if the queue is empty.
+// done is true if it stays empty.
 func (q *queue) head() (c chunk, ok, done bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

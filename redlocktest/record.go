@@ -17,15 +17,19 @@ const (
 	Lost         Kind = "lost"
 	Wrote        Kind = "wrote"   // the store accepted a write with Fence
 	WriteRefused Kind = "refused" // the store refused a write
-	// WriteUnknown says that the write returned another error, so it may or may not have happened; Text: the error.
+	// WriteUnknown says that the write returned another error, so it may or may not have happened;
+	// Text: the error.
 	WriteUnknown Kind = "unknown"
-	// Fault says that the test broke Node, Client, their connection (both are set) or everything (none is set); Text: the kind of fault.
+	// Fault says that the test broke Node, Client, their connection (both are set) or everything
+	// (none is set); Text: the kind of fault.
 	Fault  Kind = "fault"
 	Healed Kind = "healed" // that fault ended: the same Node, Client and Text
-	// NodeEvent is an event of the library about Node; Text: lost, back, vote lost, vote back or clock.
+	// NodeEvent is an event of the library about Node; Text: lost, back, vote lost, vote back or
+	// clock.
 	NodeEvent Kind = "node"
 	Frozen    Kind = "frozen" // the client's process stood still from Began to At
-	// Delayed says that from Began to At, the timers of the client's process were at most this Late.
+	// Delayed says that from Began to At, the timers of the client's process were at most this
+	// Late.
 	Delayed     Kind = "delayed"
 	ClientEnded Kind = "ended" // the client's process has ended, and so have its locks
 	Leftover    Kind = "left"  // Node still has a key of the lock, see FindLeftovers
@@ -37,8 +41,8 @@ const (
 	MaxHoldReached = "its longest hold is over"
 )
 
-// Record is one event of a history. Times are durations on the history's clock, see [History.Now]. In JSON they are nanoseconds. Fields
-// that do not apply are zero.
+// Record is one event of a history. Times are durations on the history's clock, see [History.Now].
+// In JSON they are nanoseconds. Fields that do not apply are zero.
 type Record struct {
 	At     time.Duration `json:"at"`
 	Kind   Kind          `json:"kind"`

@@ -10,8 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/permit"
 )
 
-// RecordedLock is a lock whose events are recorded. Call its own Unlock, Extend and ExtendFor, not those of the Lock inside. Renewals and losses are
-// recorded by themselves.
+// RecordedLock is a lock whose events are recorded. Call its own Unlock, Extend and ExtendFor, not
+// those of the Lock inside. Renewals and losses are recorded by themselves.
 type RecordedLock struct {
 	*redlock.Lock
 	recorder  *Recorder // this group is set by AddLock, then read-only
@@ -25,8 +25,8 @@ type RecordedLock struct {
 	unlocked chan struct{} // closed when Unlock is called
 }
 
-// Check returns whether the lock is valid. If it is, Check records that, with the deadline that the lock shows. [History.CheckHonest] finds
-// a lock that is valid after its deadline.
+// Check returns whether the lock is valid. If it is, Check records that, with the deadline that the
+// lock shows. [History.CheckHonest] finds a lock that is valid after its deadline.
 func (l *RecordedLock) Check() bool {
 	at, deadline := l.readDeadline() // a lock that is valid after this was valid at this time, too
 	ok := l.Valid()
@@ -60,8 +60,8 @@ func (l *RecordedLock) ExtendFor(ctx context.Context, d time.Duration) error {
 	return err
 }
 
-// recordCut records the deadline of a lock that ends before ExtendFor could do so. Otherwise it would seem held for its old lease. l.mu
-// must be held.
+// recordCut records the deadline of a lock that ends before ExtendFor could do so. Otherwise it
+// would seem held for its old lease. l.mu must be held.
 func (l *RecordedLock) recordCut(at, deadline time.Duration) {
 	if l.resizing > 0 && deadline < l.deadline-clockError {
 		l.add(Record{At: at, Kind: Extended, Deadline: deadline})
@@ -80,8 +80,9 @@ func (l *RecordedLock) Unlock(ctx context.Context) error {
 	return err
 }
 
-// Write adds one to the store's counter for each of the lock's resources, with the lock's fence. It writes even if the lock was lost,
-// because the store must refuse a late writer. It returns the first error. Each permit of a semaphore has a counter of its own.
+// Write adds one to the store's counter for each of the lock's resources, with the lock's fence. It
+// writes even if the lock was lost, because the store must refuse a late writer. It returns the
+// first error. Each permit of a semaphore has a counter of its own.
 func (l *RecordedLock) Write(ctx context.Context, store Store) error {
 	for _, resource := range l.resources {
 		resource = permit.Name(resource, l.Permit())
@@ -112,8 +113,9 @@ func (l *RecordedLock) add(rec Record) {
 	l.recorder.Add(rec)
 }
 
-// readDeadline returns the lock's deadline, and a time at which it was known already. The lock shows wall time, so this also reads the
-// history's clock and converts. Usually the two readings are at most 0.1 ms apart. The result is never later than the true deadline.
+// readDeadline returns the lock's deadline, and a time at which it was known already. The lock
+// shows wall time, so this also reads the history's clock and converts. Usually the two readings
+// are at most 0.1 ms apart. The result is never later than the true deadline.
 func (l *RecordedLock) readDeadline() (at, deadline time.Duration) {
 	const tries, close = 20, 100 * time.Microsecond
 	for range tries {
@@ -166,8 +168,8 @@ func (l *RecordedLock) recordReleasing() time.Duration {
 	return at
 }
 
-// isLossReported returns whether Lost or Context has reported the loss. A client that calls Unlock as soon as it sees that is faster than
-// watch.
+// isLossReported returns whether Lost or Context has reported the loss. A client that calls Unlock
+// as soon as it sees that is faster than watch.
 func (l *RecordedLock) isLossReported() bool {
 	select {
 	case <-l.Lost():
@@ -179,8 +181,8 @@ func (l *RecordedLock) isLossReported() bool {
 	}
 }
 
-// watch records the loss. It also records renewals if the pool has no observer. It ends with the lock, or soon after the deadline if only
-// one of Lost and Context reports the loss.
+// watch records the loss. It also records renewals if the pool has no observer. It ends with the
+// lock, or soon after the deadline if only one of Lost and Context reports the loss.
 func (l *RecordedLock) watch(lost, dead <-chan struct{}) {
 	defer l.recorder.remove(l)
 	timer := time.NewTimer(l.nextCheck())
@@ -214,8 +216,9 @@ func (l *RecordedLock) watch(lost, dead <-chan struct{}) {
 	}
 }
 
-// waitForBoth waits until Lost is closed and Context has ended, because a client may use either. It gives up a while after the deadline,
-// and returns which one is missing. The loss then counts as reported that late.
+// waitForBoth waits until Lost is closed and Context has ended, because a client may use either. It
+// gives up a while after the deadline, and returns which one is missing. The loss then counts as
+// reported that late.
 func (l *RecordedLock) waitForBoth(lost, dead <-chan struct{}) (missing string, unlocked bool) {
 	const enough = time.Second // longer than any slack of CheckHonest
 	l.mu.Lock()
@@ -241,7 +244,8 @@ func (l *RecordedLock) waitForBoth(lost, dead <-chan struct{}) (missing string, 
 	return "", false
 }
 
-// nextCheck returns how long to wait before the deadline is read again. 0 means never: it passed long ago, and only the loss is missing.
+// nextCheck returns how long to wait before the deadline is read again. 0 means never: it passed
+// long ago, and only the loss is missing.
 func (l *RecordedLock) nextCheck() time.Duration {
 	const poll, enough = 10 * time.Millisecond, time.Second
 	l.mu.Lock()

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A client that calls Unlock as soon as it sees the loss is often faster than the goroutine that records the loss.
+// A client that calls Unlock as soon as it sees the loss is often faster than the goroutine that
+// records the loss.
 func TestALossIsRecordedAlsoIfUnlockFollowsAtOnce(t *testing.T) {
 	for range 10 {
 		record(t, func(t *testing.T, h *recording) {

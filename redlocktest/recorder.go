@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Recorder records what one client does: one pool in one process. Any number of goroutines may use it.
+// Recorder records what one client does: one pool in one process. Any number of goroutines may use
+// it.
 type Recorder struct {
 	history *History // this group is set by Client, then read-only
 	name    string
@@ -23,8 +24,8 @@ type Recorder struct {
 	readers int                        // handles of read locks so far
 }
 
-// Client returns a recorder for the client with that name. Each client needs its own name. A client that starts again after [ClientEnded]
-// may use its old one.
+// Client returns a recorder for the client with that name. Each client needs its own name. A client
+// that starts again after [ClientEnded] may use its old one.
 func (h *History) Client(name string) *Recorder {
 	return &Recorder{history: h, name: name, locks: map[string][]*RecordedLock{}}
 }
@@ -38,8 +39,8 @@ func (r *Recorder) Add(rec Record) {
 	r.history.Add(rec)
 }
 
-// Observer returns an observer for the pool ([redlock.WithObserver]). It records renewals and the library's events about nodes. Without it,
-// a renewal is recorded only when the old deadline comes.
+// Observer returns an observer for the pool ([redlock.WithObserver]). It records renewals and the
+// library's events about nodes. Without it, a renewal is recorded only when the old deadline comes.
 func (r *Recorder) Observer() redlock.Observer {
 	says := func(text string) func(redlock.Event) {
 		return func(e redlock.Event) { r.Add(Record{Kind: NodeEvent, Node: e.Node, Text: text}) }
@@ -54,7 +55,8 @@ func (r *Recorder) Observer() redlock.Observer {
 	}
 }
 
-// recordRenewal records the renewal of a lock on these resources. The event does not say which lock, so this checks all of them.
+// recordRenewal records the renewal of a lock on these resources. The event does not say which
+// lock, so this checks all of them.
 func (r *Recorder) recordRenewal(resources []string) {
 	r.mu.Lock()
 	all := append([]*RecordedLock(nil), r.locks[resourcesKey(resources)]...)
@@ -84,7 +86,8 @@ func (r *Recorder) TryMultiLock(ctx context.Context, pool *redlock.Pool, resourc
 	return r.acquire(resources, func() (*redlock.Lock, error) { return pool.TryMultiLock(ctx, resources, opts...) })
 }
 
-// RLock is [redlock.Pool.RLock]. It records the call. Do not write under a read lock: other readers may have the same fence.
+// RLock is [redlock.Pool.RLock]. It records the call. Do not write under a read lock: other readers
+// may have the same fence.
 func (r *Recorder) RLock(ctx context.Context, pool *redlock.Pool, resource string, opts ...redlock.LockOption) (*RecordedLock, error) {
 	return r.acquire([]string{resource}, func() (*redlock.Lock, error) { return pool.RLock(ctx, resource, opts...) })
 }
@@ -104,8 +107,8 @@ func (r *Recorder) acquire(resources []string, acquire func() (*redlock.Lock, er
 	return r.AddLock(l, began), nil
 }
 
-// AddLock records a lock that was not taken through the recorder. began is the time on [History.Now] when the call began. Call AddLock as
-// soon as you have the lock.
+// AddLock records a lock that was not taken through the recorder. began is the time on
+// [History.Now] when the call began. Call AddLock as soon as you have the lock.
 func (r *Recorder) AddLock(lock *redlock.Lock, began time.Duration) *RecordedLock {
 	l := &RecordedLock{Lock: lock, recorder: r, resources: lock.Resources(), hold: lock.Token(), unlocked: make(chan struct{})}
 	reads := strings.HasPrefix(l.hold, protocol.ReaderMark)
@@ -145,7 +148,8 @@ func (r *Recorder) remove(l *RecordedLock) {
 	r.locks[key] = kept
 }
 
-// Close closes the client's pool, which releases its locks. It records these releases and [ClientEnded].
+// Close closes the client's pool, which releases its locks. It records these releases and
+// [ClientEnded].
 func (r *Recorder) Close(pool *redlock.Pool) error {
 	r.mu.Lock()
 	var all []*RecordedLock
@@ -161,10 +165,11 @@ func (r *Recorder) Close(pool *redlock.Pool) error {
 	return err
 }
 
-// MeasureDelay measures how late this process's timers are, until ctx ends. Once a second it records the worst delay as [Delayed]. If a
-// timer is more than a tenth of a second late, it records [Frozen]: the process or the whole machine stood still. [History.CheckHonest]
-// accepts late reports for these reasons, so run MeasureDelay in every process of a test with real time. A slow write to the history counts
-// as a delay too, and so does the wait behind other goroutines.
+// MeasureDelay measures how late this process's timers are, until ctx ends. Once a second it
+// records the worst delay as [Delayed]. If a timer is more than a tenth of a second late, it
+// records [Frozen]: the process or the whole machine stood still. [History.CheckHonest] accepts
+// late reports for these reasons, so run MeasureDelay in every process of a test with real time. A
+// slow write to the history counts as a delay too, and so does the wait behind other goroutines.
 func (r *Recorder) MeasureDelay(ctx context.Context) {
 	const (
 		every  = 10 * time.Millisecond

@@ -297,7 +297,8 @@ func TestTheLastPauseOfAProcessIsRecorded(t *testing.T) {
 	})
 }
 
-// An overloaded process often stalls just when the measurement has woken up, or while it writes a record.
+// An overloaded process often stalls just when the measurement has woken up, or while it writes a
+// record.
 func TestAPauseBetweenTwoTimersIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
@@ -348,7 +349,8 @@ func TestTheStoreRefusesALowerFence(t *testing.T) {
 	require.EqualValues(t, 3, s.Value("r"))
 }
 
-// Each busy goroutine keeps the processor for 10 ms. One that a timer wakes goes ahead of them, but any other waits for them all.
+// Each busy goroutine keeps the processor for 10 ms. One that a timer wakes goes ahead of them, but
+// any other waits for them all.
 func TestAWaitBehindBusyGoroutinesIsAPause(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -6,11 +6,13 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// ReplayRequests sends the next n pieces of requests to the server twice, as if the network had delivered them twice. The client gets only
-// the first replies. A piece is what the client sends at once, usually a pipeline. 0 ends the fault.
+// ReplayRequests sends the next n pieces of requests to the server twice, as if the network had
+// delivered them twice. The client gets only the first replies. A piece is what the client sends at
+// once, usually a pipeline. 0 ends the fault.
 //
-// The proxy must understand the replies for this. So it does not work with TLS, nor for connections that subscribe, switch replies off, or
-// are inside MULTI. A piece that is larger than 32 KiB is sent once. For single commands of a [Node], use [Node.ReplayRequests].
+// The proxy must understand the replies for this. So it does not work with TLS, nor for connections
+// that subscribe, switch replies off, or are inside MULTI. A piece that is larger than 32 KiB is
+// sent once. For single commands of a [Node], use [Node.ReplayRequests].
 func (p *Proxy) ReplayRequests(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -27,7 +29,8 @@ func (p *Proxy) takeReplay() bool {
 	return true
 }
 
-// replayFilter follows the requests and replies of one connection, and finds the replies to repeated requests.
+// replayFilter follows the requests and replies of one connection, and finds the replies to
+// repeated requests.
 type replayFilter struct {
 	mu      sync.Mutex // guards the fields below
 	asked   resp.Scanner
@@ -41,7 +44,8 @@ type replyGroup struct {
 	drop    bool
 }
 
-// request must get each piece of requests before it is sent. It returns whether to send the piece twice.
+// request must get each piece of requests before it is sent. It returns whether to send the piece
+// twice.
 func (c *replayFilter) request(piece []byte, replay func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

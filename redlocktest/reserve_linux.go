@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// reserve finds a free port of 127.0.0.1 and keeps it. It binds a socket that never listens. So connections are refused unless our own
-// listener is there, and no other program gets the port while a node is down.
+// reserve finds a free port of 127.0.0.1 and keeps it. It binds a socket that never listens. So
+// connections are refused unless our own listener is there, and no other program gets the port
+// while a node is down.
 func reserve() (addr string, release func(), err error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -24,7 +25,8 @@ func reserve() (addr string, release func(), err error) {
 }
 
 func bind(fd int) (port int, err error) {
-	// SO_REUSEADDR lets a listener use the port of a bound socket that does not listen. Go's listeners set it, too.
+	// SO_REUSEADDR lets a listener use the port of a bound socket that does not listen. Go's
+	// listeners set it, too.
 	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
 		return 0, err
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 )
 
-// Snapshot is a copy of a node's data, like an RDB file. It has the keys and the times at which they expire, but no scripts.
+// Snapshot is a copy of a node's data, like an RDB file. It has the keys and the times at which
+// they expire, but no scripts.
 type Snapshot struct {
 	databases map[int][]savedKey
 }
@@ -21,8 +22,8 @@ type savedKey struct {
 
 const databases = 16 // Redis has 16 by default
 
-// Snapshot copies the node's data: strings, hashes, lists, sets and sorted sets. It returns an error if there is a stream. The snapshot of
-// a stopped node is empty.
+// Snapshot copies the node's data: strings, hashes, lists, sets and sorted sets. It returns an
+// error if there is a stream. The snapshot of a stopped node is empty.
 func (n *Node) Snapshot() (*Snapshot, error) {
 	s := &Snapshot{databases: map[int][]savedKey{}}
 	var err error
@@ -105,8 +106,9 @@ func (s *Snapshot) load(m miniDB, now time.Time) error {
 	return nil
 }
 
-// RestartWithData is [Node.Restart] with all data, like a server with an append-only file that is written at each command. Keys that have
-// expired meanwhile are missing. It fails for a stopped node, because that has lost its data: take a [Node.Snapshot] before Stop, and use
+// RestartWithData is [Node.Restart] with all data, like a server with an append-only file that is
+// written at each command. Keys that have expired meanwhile are missing. It fails for a stopped
+// node, because that has lost its data: take a [Node.Snapshot] before Stop, and use
 // [Node.RestartFrom].
 func (n *Node) RestartWithData() error {
 	n.lifecycle.Lock()
@@ -124,8 +126,8 @@ func (n *Node) RestartWithData() error {
 	return n.startLocked(s)
 }
 
-// RestartFrom is [Node.Restart] with the data of a snapshot, like a server that saved an RDB file some time before its crash. The snapshot
-// may be of another node.
+// RestartFrom is [Node.Restart] with the data of a snapshot, like a server that saved an RDB file
+// some time before its crash. The snapshot may be of another node.
 func (n *Node) RestartFrom(s *Snapshot) error {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()

@@ -13,15 +13,18 @@ import (
 //	  |------------|=============|==========|==========|
 //	   may be held        is valid for its client
 //
-// It ends at the first of these: the call of Unlock, the last known deadline, the report of its loss, the end of its process. If only the
-// deadline is known, the process may have died before. So the span then ends with the last record of its client, if that is earlier. If the
-// lock was seen valid after all of these, the span ends at that moment.
+// It ends at the first of these: the call of Unlock, the last known deadline, the report of its
+// loss, the end of its process. If only the deadline is known, the process may have died before. So
+// the span then ends with the last record of its client, if that is earlier. If the lock was seen
+// valid after all of these, the span ends at that moment.
 type span struct {
 	acquired Record
-	// lastSeen is the last record of its client's run, if the client did not end the lock itself; otherwise Acquired.
+	// lastSeen is the last record of its client's run, if the client did not end the lock itself;
+	// otherwise Acquired.
 	lastSeen     Record
 	lastDeadline Record // the last record with a deadline
-	// lastValid is Checked or Releasing: the last record that shows the lock valid; Kind is "" if there is none.
+	// lastValid is Checked or Releasing: the last record that shows the lock valid; Kind is "" if
+	// there is none.
 	lastValid        Record
 	ending           Record // the first Releasing, Lost or ClientEnded; Kind is "" if there is none
 	released         Record // Kind is "" if Unlock did not return
@@ -55,8 +58,9 @@ func (s *span) heldFor() time.Duration {
 	return s.ending.At - s.acquired.At
 }
 
-// lossDue returns the latest time at which the loss had to be reported, but not before Lock returned. The lock may show a later deadline
-// than was recorded. It counts only up to latestDeadline. Otherwise a lock could excuse any delay with it.
+// lossDue returns the latest time at which the loss had to be reported, but not before Lock
+// returned. The lock may show a later deadline than was recorded. It counts only up to
+// latestDeadline. Otherwise a lock could excuse any delay with it.
 func (s *span) lossDue() time.Duration {
 	named := s.loss.Deadline
 	if s.lastDeadline.Kind != "" {
@@ -65,7 +69,8 @@ func (s *span) lossDue() time.Duration {
 	return max(s.lastDeadline.Deadline, named, s.acquired.At)
 }
 
-// lateness returns how long after the deadline the loss was reported, without the time in which the process stood still.
+// lateness returns how long after the deadline the loss was reported, without the time in which the
+// process stood still.
 func (s *span) lateness() time.Duration {
 	if s.loss.Kind == "" {
 		return 0
@@ -79,7 +84,8 @@ const never = time.Duration(math.MaxInt64)
 // holdKey identifies a lock. Records made by hand may have no Hold.
 type holdKey struct{ client, hold string }
 
-// spansOf makes spans from records, which must be in the order of At. The result is in the order of their acquisition.
+// spansOf makes spans from records, which must be in the order of At. The result is in the order of
+// their acquisition.
 func spansOf(records []Record) []*span {
 	var all []*span
 	current := map[holdKey]*span{}
@@ -128,8 +134,8 @@ func spansOf(records []Record) []*span {
 	return all
 }
 
-// ofClient returns whether the client itself has recorded r. The records of faults, ends and leftovers also name a client, but others have
-// added them.
+// ofClient returns whether the client itself has recorded r. The records of faults, ends and
+// leftovers also name a client, but others have added them.
 func (r Record) ofClient() bool {
 	return r.Kind != Fault && r.Kind != Healed && r.Kind != ClientEnded && r.Kind != Leftover
 }
@@ -185,11 +191,13 @@ func (s *span) addValidity(r Record) {
 	}
 }
 
-// clockError is more than the difference between two clocks that a process reads right after each other.
+// clockError is more than the difference between two clocks that a process reads right after each
+// other.
 const clockError = time.Millisecond
 
-// latestDeadline returns the latest deadline that the lock can have had. One renewal may be missing in the records, because a renewal is
-// recorded at the old deadline at the latest. It moves the deadline by no more than the longest validity.
+// latestDeadline returns the latest deadline that the lock can have had. One renewal may be missing
+// in the records, because a renewal is recorded at the old deadline at the latest. It moves the
+// deadline by no more than the longest validity.
 func (s *span) latestDeadline() time.Duration { return s.lastDeadline.Deadline + s.validity }
 
 // addDeadline notes a record with a deadline.
@@ -220,7 +228,8 @@ func pausesByClient(records []Record) map[string][]Record {
 	return by
 }
 
-// pausedWithin returns how long a process stood still between from and to, and how late its timers were at worst.
+// pausedWithin returns how long a process stood still between from and to, and how late its timers
+// were at worst.
 func pausedWithin(still []Record, from, to time.Duration) (frozen, delay time.Duration) {
 	for _, r := range overlapping(still, from, to) {
 		if r.Kind == Delayed {
@@ -232,8 +241,8 @@ func pausedWithin(still []Record, from, to time.Duration) (frozen, delay time.Du
 	return frozen, delay
 }
 
-// overlapping returns the Frozen and Delayed records of one client whose time overlaps with from and to. records must be in the order of
-// At.
+// overlapping returns the Frozen and Delayed records of one client whose time overlaps with from
+// and to. records must be in the order of At.
 func overlapping(records []Record, from, to time.Duration) []Record {
 	first, _ := slices.BinarySearchFunc(records, from, func(r Record, at time.Duration) int { return cmp.Compare(r.At, at) })
 	var found []Record

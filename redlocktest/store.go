@@ -10,12 +10,13 @@ import (
 // ErrStale is the error of a [Store] that refuses a write, because a later owner has written.
 var ErrStale = errors.New("redlocktest: stale fence: a later owner has written")
 
-// Store is the data that a lock protects: a counter for each resource, with the fence of its last writer. Implement it with your own
-// database to test whether that refuses late writes.
+// Store is the data that a lock protects: a counter for each resource, with the fence of its last
+// writer. Implement it with your own database to test whether that refuses late writes.
 type Store interface {
-	// Increment adds one to the resource's counter, and returns the new value. If an earlier call for the resource had a higher fence, it changes
-	// nothing and returns an error that matches ErrStale. It must compare the fence, store it and add one in a single atomic step. After any other
-	// error, the write may or may not have happened.
+	// Increment adds one to the resource's counter, and returns the new value. If an earlier call
+	// for the resource had a higher fence, it changes nothing and returns an error that matches
+	// ErrStale. It must compare the fence, store it and add one in a single atomic step. After any
+	// other error, the write may or may not have happened.
 	Increment(ctx context.Context, resource string, fence uint64) (int64, error)
 }
 

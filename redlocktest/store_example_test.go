@@ -8,7 +8,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// You can test your own store. Its Increment must compare the fence in the same step. This one does not.
+// You can test your own store. Its Increment must compare the fence in the same step. This one does
+// not.
 func ExampleStore() {
 	h := redlocktest.NewHistory()
 	store := &forgetful{}

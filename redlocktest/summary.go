@@ -42,13 +42,15 @@ type Summary struct {
 	Unsure int `json:"unsure"`
 	// Deprecated: Use Leftovers, which has the same value.
 	Left int `json:"left"`
-	// Deprecated: Use NodeEvents. NodeSays has the same counts, with "unsteady" for "vote lost" and "steady" for "vote back".
+	// Deprecated: Use NodeEvents. NodeSays has the same counts, with "unsteady" for "vote lost" and
+	// "steady" for "vote back".
 	NodeSays map[string]int `json:"nodeSays"`
 	// Deprecated: Use LongestFreeze, which has the same value.
 	LongestStill time.Duration `json:"longestStill"`
 }
 
-// Summary counts the records. If the history's file cannot be read, it returns zeros, and [History.Err] has the reason.
+// Summary counts the records. If the history's file cannot be read, it returns zeros, and
+// [History.Err] has the reason.
 func (h *History) Summary() Summary {
 	records, _ := h.load()
 	s := Summary{Records: len(records), Torn: h.Torn(),

@@ -1,6 +1,7 @@
-// Redlock runs a program under a distributed lock, as flock does on one host. The lock is kept on Redis servers, the nodes, and is held when a
-// majority of them has granted it. The command also lets operators examine locks and servers, including those of services that use the Go
-// library [github.com/redlock/redlock].
+// Redlock runs a program under a distributed lock, as flock does on one host. The lock is kept on
+// Redis servers, the nodes, and is held when a majority of them has granted it. The command also
+// lets operators examine locks and servers, including those of services that use the Go library
+// [github.com/redlock/redlock].
 //
 // # Installation
 //
@@ -8,13 +9,14 @@
 //
 // # Examples
 //
-// Name the nodes, and run a job under the lock "nightly-report". Redlock waits for the lock, renews it while the job runs, and ends the job if
-// the lock is lost:
+// Name the nodes, and run a job under the lock "nightly-report". Redlock waits for the lock, renews
+// it while the job runs, and ends the job if the lock is lost:
 //
 //	export REDLOCK_NODES=10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379
 //	redlock run nightly-report -- ./report.sh
 //
-// Run a daily job on only one of the hosts that start it. The lock stays for 20 hours, and the other hosts exit with 0:
+// Run a daily job on only one of the hosts that start it. The lock stays for 20 hours, and the
+// other hosts exit with 0:
 //
 //	redlock run -E 0 --once 20h --max-hold 1h --wait-children daily-backup -- ./backup.sh
 //
@@ -32,8 +34,8 @@
 //	report      plot the history of a drill or a test as a web page
 //	completion  print a completion script for a shell
 //
-// "redlock COMMAND --help" is the reference for flags, defaults and exit codes. The [manual] explains each task, and the [recipes] have examples
-// for cron, Kubernetes, systemd and Terraform.
+// "redlock COMMAND --help" is the reference for flags, defaults and exit codes. The [manual]
+// explains each task, and the [recipes] have examples for cron, Kubernetes, systemd and Terraform.
 //
 // [manual]: https://github.com/redlock/redlock/blob/main/docs/command.md
 // [recipes]: https://github.com/redlock/redlock/blob/main/docs/recipes.md

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// A job is paused between taking the lock and writing. Meanwhile another job takes the lock, claims the record and
-// writes it. When the first one continues, Redis refuses its late write.
+// A job is paused between taking the lock and writing. Meanwhile another job takes the lock, claims
+// the record and writes it. When the first one continues, Redis refuses its late write.
 func ExampleRecords() {
 	ctx := context.Background()
 	// Three nodes are for the lock; the fourth is the store, a Redis of its own.

@@ -99,7 +99,8 @@ func (t Transfer) book(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// retry repeats a transaction after a conflict or an unknown outcome, until ctx ends with its lock. fn must be idempotent.
+// retry repeats a transaction after a conflict or an unknown outcome, until ctx ends with its lock.
+// fn must be idempotent.
 func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	var unknown error // a later error must not hide that an earlier attempt may have been committed
 	for attempt := 1; ; attempt++ {
@@ -116,8 +117,9 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 	}
 }
 
-// SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key that it has seen. Call it regularly.
-// It returns redlock.ErrHeld while another process sends. After a minute it stops, and leaves the rest to the next call.
+// SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
+// that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
+// After a minute it stops, and leaves the rest to the next call.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
 		for {

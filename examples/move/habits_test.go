@@ -31,7 +31,8 @@ func inService(t *testing.T, test func(t *testing.T, s service)) {
 	})
 }
 
-// forFakeServer rewrites the two commands of redsync that a fake server lacks: EVAL, and SET with EX.
+// forFakeServer rewrites the two commands of redsync that a fake server lacks: EVAL, and SET with
+// EX.
 type forFakeServer struct{ client *redis.Client }
 
 func (forFakeServer) DialHook(next redis.DialHook) redis.DialHook { return next }

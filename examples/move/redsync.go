@@ -37,13 +37,15 @@ func (l *OldLocks) Do(ctx context.Context, name string, work func(context.Contex
 // Locks replaces OldLocks. In step 1, its pool is that of NewPool.
 type Locks struct{ Pool *redlock.Pool }
 
-// Do runs work under a lease of five minutes. ctx limits only the wait; that of work ends if the lock is lost.
+// Do runs work under a lease of five minutes. ctx limits only the wait; that of work ends if the
+// lock is lost.
 func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) error) error {
 	return l.Pool.Do(ctx, name, work,
 		redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second), redlock.WithRunToCompletion())
 }
 
-// NewLocksBesideRing is step 1 for a service whose redsync uses a Ring. url may name one of its shards.
+// NewLocksBesideRing is step 1 for a service whose redsync uses a Ring. url may name one of its
+// shards.
 func NewLocksBesideRing(url string) (*Locks, error) {
 	pool, err := redlock.Open([]string{url}, redlock.WithBestEffort())
 	if err != nil {

@@ -100,7 +100,8 @@ func (a api) handle(e endpoint) http.HandlerFunc {
 	}
 }
 
-// retryAfter returns the seconds after which a request is worth repeating. After a restart of most Redis servers the pool knows that.
+// retryAfter returns the seconds after which a request is worth repeating. After a restart of most
+// Redis servers the pool knows that.
 func retryAfter(err error) string {
 	var wait time.Duration
 	if failed, ok := errors.AsType[*redlock.QuorumError](err); ok {
@@ -109,8 +110,9 @@ func retryAfter(err error) string {
 	return fmt.Sprint(int(wait.Seconds()) + 1)
 }
 
-// explain turns an error into a response. Whatever is not the client's mistake is a 503: the outcome is open, and it is safe to repeat the
-// request. The cause goes only to the log, as it may name servers and other people's accounts.
+// explain turns an error into a response. Whatever is not the client's mistake is a 503: the
+// outcome is open, and it is safe to repeat the request. The cause goes only to the log, as it may
+// name servers and other people's accounts.
 func (a api) explain(r *http.Request, err error) (int, problem) {
 	var tooLarge *http.MaxBytesError
 	switch {
@@ -133,8 +135,9 @@ func (a api) explain(r *http.Request, err error) (int, problem) {
 	return http.StatusServiceUnavailable, problem{"temporarily unavailable; repeat the same request"}
 }
 
-// decode reads a JSON object into the variables that fields has for its names. Decoding into a struct would accept "Amount" beside
-// "amount", or either of them twice, and a gateway that checks limits might see the other one.
+// decode reads a JSON object into the variables that fields has for its names. Decoding into a
+// struct would accept "Amount" beside "amount", or either of them twice, and a gateway that checks
+// limits might see the other one.
 func decode(r *http.Request, fields map[string]any) error {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		return errNotJSON

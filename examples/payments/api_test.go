@@ -173,7 +173,8 @@ func TestWithoutAQuorumTransfersAndReadinessAreA503(t *testing.T) {
 	require.EqualValues(t, 100, c.balance("alice"))
 }
 
-// startService runs the whole service on embedded servers. stop begins the shutdown, and the channel gets its result.
+// startService runs the whole service on embedded servers. stop begins the shutdown, and the
+// channel gets its result.
 func startService(t *testing.T, args ...string) (c client, stop func(), result <-chan error) {
 	cfg, err := parseConfig(args, func(string) string { return "" }, io.Discard)
 	require.NoError(t, err)

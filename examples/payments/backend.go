@@ -38,7 +38,8 @@ func connect(cfg config) (*backend, error) {
 	return &backend{cfg.redis, db, fencesql.Postgres, func() { _ = db.Close() }}, nil
 }
 
-// embed starts three Redis nodes inside the process, and creates a SQLite database that no other process knows.
+// embed starts three Redis nodes inside the process, and creates a SQLite database that no other
+// process knows.
 func embed(config) (*backend, error) {
 	dir, err := os.MkdirTemp("", "payments-")
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"unicode"
 )
 
-// urlRest matches all that follows a URL's scheme. The flag package quotes the arguments that it cannot parse.
+// urlRest matches all that follows a URL's scheme. The flag package quotes the arguments that it
+// cannot parse.
 var urlRest = regexp.MustCompile(`(?s)://.*`)
 
 type config struct {
@@ -32,7 +33,8 @@ type config struct {
 // demo returns whether the service runs on embedded servers.
 func (c config) demo() bool { return c.database == "" }
 
-// parseConfig reads the flags and the environment. Neither its errors nor the help that it writes show a URL, which may have a password.
+// parseConfig reads the flags and the environment. Neither its errors nor the help that it writes
+// show a URL, which may have a password.
 func parseConfig(args []string, getenv func(string) string, help io.Writer) (config, error) {
 	var c config
 	flags := flag.NewFlagSet("payments", flag.ContinueOnError)
@@ -87,7 +89,8 @@ func (c config) validate() error {
 	return cmp.Or(checkURL("-database", c.database, "postgres", "postgresql"), checkURL("-webhook", c.webhook, "https", "http"))
 }
 
-// checkURL also refuses an @ after the host. It comes from a password with a / ? or #, whose parts would show up in errors as host and path.
+// checkURL also refuses an @ after the host. It comes from a password with a / ? or #, whose parts
+// would show up in errors as host and path.
 func checkURL(name, text string, schemes ...string) error {
 	if text == "" {
 		return nil

@@ -1,5 +1,6 @@
-// Payments is an HTTP service that moves money between accounts, under redlock and fencesql. Without flags it runs on embedded Redis servers
-// and a temporary SQLite database. README.md describes its API.
+// Payments is an HTTP service that moves money between accounts, under redlock and fencesql.
+// Without flags it runs on embedded Redis servers and a temporary SQLite database. README.md
+// describes its API.
 package main
 
 import (
@@ -49,7 +50,8 @@ func main() {
 	}
 }
 
-// run serves until ctx ends. Then each part stops before what it depends on: requests and the outbox, batches, locks, the database.
+// run serves until ctx ends. Then each part stops before what it depends on: requests and the
+// outbox, batches, locks, the database.
 func run(ctx context.Context, cfg config, listener net.Listener, log *slog.Logger) error {
 	defer listener.Close()
 	open := connect

@@ -23,10 +23,11 @@ func toLog(log *slog.Logger) ledger.Sender {
 	}
 }
 
-// toWebhook returns a sender that posts the events as a JSON array. Only a 2xx response counts as a delivery. Its errors leave out the
-// URL, which may have a secret.
+// toWebhook returns a sender that posts the events as a JSON array. Only a 2xx response counts as a
+// delivery. Its errors leave out the URL, which may have a secret.
 func toWebhook(url string) ledger.Sender {
-	// To follow a redirect could turn the POST into a GET without the events, whose 200 would have them deleted.
+	// To follow a redirect could turn the POST into a GET without the events, whose 200 would have
+	// them deleted.
 	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return func(ctx context.Context, events []ledger.Receipt) error {
 		body, err := json.Marshal(events)

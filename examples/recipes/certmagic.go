@@ -19,8 +19,8 @@ type CertmagicStorage struct {
 	turns sync.Map // each name that a caller holds or asks the pool for, and its *turn
 }
 
-// turn reserves a name for one caller of this process until it unlocks, even if its lock is lost before. Unlock gets only the
-// name, so with two callers it could not tell whose lock to release.
+// turn reserves a name for one caller of this process until it unlocks, even if its lock is lost
+// before. Unlock gets only the name, so with two callers it could not tell whose lock to release.
 type turn struct {
 	lock atomic.Pointer[redlock.Lock] // nil while the caller waits for it
 	over chan struct{}
@@ -64,8 +64,8 @@ func (s *CertmagicStorage) Unlock(ctx context.Context, name string) error {
 	return lock.Unlock(ctx)
 }
 
-// RenewLockLease is called before each attempt to get a certificate. The pool renews the lock by itself, so this only replaces a
-// lock that was lost.
+// RenewLockLease is called before each attempt to get a certificate. The pool renews the lock by
+// itself, so this only replaces a lock that was lost.
 func (s *CertmagicStorage) RenewLockLease(ctx context.Context, name string, _ time.Duration) error {
 	t, old, err := s.held(name)
 	if err != nil || old.Valid() {

@@ -14,8 +14,8 @@ import (
 // with the given option. It must not wait for a holder: that would repeat the holder's run, and
 // delay the jobs behind this one. ErrHeld means that the job runs or has run, and is logged.
 //
-// The lock stays for nine tenths of the interval, also if the process exits or crashes, so nobody repeats a run that may be half done. The
-// last tenth allows for a late start.
+// The lock stays for nine tenths of the interval, also if the process exits or crashes, so nobody
+// repeats a run that may be half done. The last tenth allows for a late start.
 func claimRun(ctx context.Context, name string, interval time.Duration, try func(once redlock.LockOption) error) error {
 	if interval <= 0 {
 		return fmt.Errorf("the interval is %v: give the time between two runs", interval)

@@ -16,7 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fleet is three nodes in virtual time, which begins at midnight, and the runs of their clients' jobs.
+// fleet is three nodes in virtual time, which begins at midnight, and the runs of their clients'
+// jobs.
 type fleet struct {
 	t     *testing.T
 	nodes fakepool.Peers
@@ -57,7 +58,8 @@ func (f *fleet) runsOf(name string) []time.Duration {
 	return f.runs[name]
 }
 
-// scheduler starts the job "report" once per interval, counted from now, until the test ends. runNow adds a run.
+// scheduler starts the job "report" once per interval, counted from now, until the test ends.
+// runNow adds a run.
 type scheduler func(f *fleet, pool *redlock.Pool, interval time.Duration) (runNow func())
 
 func forSchedulers(t *testing.T, test func(t *testing.T, f *fleet, start scheduler)) {

@@ -1,2 +1,3 @@
-// Package recipes has adapters for other Go libraries, to be copied into a service. See docs/recipes.md.
+// Package recipes has adapters for other Go libraries, to be copied into a service. See
+// docs/recipes.md.
 package recipes

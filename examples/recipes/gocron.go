@@ -16,7 +16,8 @@ type gocronLocker struct {
 	interval time.Duration
 }
 
-// NewGocronLocker lets one host of several run each job. interval is the shortest time between two runs of a job.
+// NewGocronLocker lets one host of several run each job. interval is the shortest time between two
+// runs of a job.
 func NewGocronLocker(pool *redlock.Pool, interval time.Duration) gocron.Locker {
 	return gocronLocker{pool, interval}
 }
@@ -51,7 +52,8 @@ func (l gocronLock) Unlock(ctx context.Context) error {
 	return err
 }
 
-// GocronElector lets one scheduler of several run all jobs. Close it after the scheduler, and before the pool.
+// GocronElector lets one scheduler of several run all jobs. Close it after the scheduler, and
+// before the pool.
 type GocronElector struct {
 	lock atomic.Pointer[redlock.Lock] // of the last term; nil before the first one
 	stop context.CancelFunc
@@ -66,7 +68,8 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 		err := pool.Lead(ctx, name, func(term context.Context) error {
 			lock := redlock.FromContext(term)
 			e.lock.Store(lock)
-			// Pass ctx, not term, which also ends when the pool shuts down: jobs may still run then.
+			// Pass ctx, not term, which also ends when the pool shuts down: jobs may still run
+			// then.
 			keepForJobs(ctx, lock)
 			return nil
 		})
@@ -77,7 +80,8 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 	return e
 }
 
-// keepForJobs returns when ctx ends, or when the lock's grace is over. gocron does not say whether jobs run, so they get all of it.
+// keepForJobs returns when ctx ends, or when the lock's grace is over. gocron does not say whether
+// jobs run, so they get all of it.
 func keepForJobs(ctx context.Context, lock *redlock.Lock) {
 	select {
 	case <-ctx.Done():
@@ -94,7 +98,8 @@ func keepForJobs(ctx context.Context, lock *redlock.Lock) {
 	}
 }
 
-// IsLeader lets no job start during the grace of Lead, so each has that long to end before another scheduler can lead.
+// IsLeader lets no job start during the grace of Lead, so each has that long to end before another
+// scheduler can lead.
 func (e *GocronElector) IsLeader(context.Context) error {
 	// Neither Valid nor Context asks a server.
 	if lock := e.lock.Load(); lock == nil || !lock.Valid() || lock.Context().Err() != nil {

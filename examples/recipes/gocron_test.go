@@ -107,7 +107,8 @@ func TestAGocronElectorDoesNotLeadOnceItsLockIsLost(t *testing.T) {
 	})
 }
 
-// The nodes return during the grace, so the lock could be renewed for ever, with no scheduler that runs jobs.
+// The nodes return during the grace, so the lock could be renewed for ever, with no scheduler that
+// runs jobs.
 func TestAGocronElectorStartsNoJobDuringItsGraceAndThenCampaignsAgain(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		elector := NewGocronElector(f.newHost(), "gocron")

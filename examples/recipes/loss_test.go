@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newRobbedHost returns a pool, and a function that gives a resource to a rival behind the pool's back.
+// newRobbedHost returns a pool, and a function that gives a resource to a rival behind the pool's
+// back.
 func newRobbedHost(t *testing.T) (*redlock.Pool, func(resource string)) {
 	nodes := redlocktest.Start(t, 3)
 	pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(2*time.Second))

@@ -9,8 +9,9 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// MigrateUp brings a database up to date. If several processes call it, the first one does the work, and the others find it done. open
-// runs under the lock, because migrate.New already writes to the database. MigrateUp closes what open returns.
+// MigrateUp brings a database up to date. If several processes call it, the first one does the
+// work, and the others find it done. open runs under the lock, because migrate.New already writes
+// to the database. MigrateUp closes what open returns.
 func MigrateUp(ctx context.Context, pool *redlock.Pool, name string, open func() (*migrate.Migrate, error)) error {
 	return pool.Do(ctx, name, func(ctx context.Context) error {
 		m, err := open()

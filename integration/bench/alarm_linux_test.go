@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newAlarm returns a precise sleep for one goroutine. On Linux, an idle Go process waits for its timers in whole milliseconds, so
-// time.Sleep is up to 1 ms late. A timerfd wakes it on time.
+// newAlarm returns a precise sleep for one goroutine. On Linux, an idle Go process waits for its
+// timers in whole milliseconds, so time.Sleep is up to 1 ms late. A timerfd wakes it on time.
 func newAlarm(b testing.TB) (sleepUntil func(time.Time)) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	require.NoError(b, err)

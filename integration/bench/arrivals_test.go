@@ -13,15 +13,18 @@ const (
 	// callTimeout bounds a pair.
 	callTimeout = 10 * time.Second
 
-	// maxOutstanding bounds the pairs under way in an open loop. An arrival beyond it is not made, and counts as failed.
+	// maxOutstanding bounds the pairs under way in an open loop. An arrival beyond it is not made,
+	// and counts as failed.
 	maxOutstanding = 5000
 
-	// wakeUpAllowance is how long the generator may take to wake up. A pair's latency counts from when it is dispatched, but at the latest
-	// from this long after its planned arrival. So the timer's jitter does not dilute ratios, and a stalled process omits nothing.
+	// wakeUpAllowance is how long the generator may take to wake up. A pair's latency counts from
+	// when it is dispatched, but at the latest from this long after its planned arrival. So the
+	// timer's jitter does not dilute ratios, and a stalled process omits nothing.
 	wakeUpAllowance = 200 * time.Microsecond
 )
 
-// poisson returns the arrival times of a Poisson process during d. The same arguments give the same schedule.
+// poisson returns the arrival times of a Poisson process during d. The same arguments give the same
+// schedule.
 func poisson(rate int, d time.Duration, seed int) []time.Duration {
 	random := rand.New(rand.NewPCG(uint64(seed), uint64(rate)))
 	gap := func() time.Duration { return time.Duration(random.ExpFloat64() / float64(rate) * float64(time.Second)) }
@@ -42,8 +45,8 @@ type latencies struct {
 func (l latencies) p50() time.Duration { return quantile(l.pairs, 0.5) }
 func (l latencies) p99() time.Duration { return quantile(l.pairs, 0.99) }
 
-// offerTogether offers each variant a schedule of its own, all at the same time. A stall of the machine then delays them alike, whereas in
-// turns it would set the p99 of one of them.
+// offerTogether offers each variant a schedule of its own, all at the same time. A stall of the
+// machine then delays them alike, whereas in turns it would set the p99 of one of them.
 func offerTogether(b testing.TB, ls []locker, rate int, d time.Duration) []latencies {
 	all := make([]latencies, len(ls))
 	var wg sync.WaitGroup
@@ -55,7 +58,8 @@ func offerTogether(b testing.TB, ls []locker, rate int, d time.Duration) []laten
 	return all
 }
 
-// offerInTurns offers each variant the same schedules, in rounds of length each. It returns each one's samples of all rounds.
+// offerInTurns offers each variant the same schedules, in rounds of length each. It returns each
+// one's samples of all rounds.
 func offerInTurns(b testing.TB, ls []locker, rate, rounds int, each time.Duration) []latencies {
 	sleepUntil := newAlarm(b)
 	pooled := make([]latencies, len(ls))
@@ -69,7 +73,8 @@ func offerInTurns(b testing.TB, ls []locker, rate, rounds int, each time.Duratio
 	return pooled
 }
 
-// offer starts a pair on a free resource at each arrival, whether or not earlier ones have ended. It returns once all have.
+// offer starts a pair on a free resource at each arrival, whether or not earlier ones have ended.
+// It returns once all have.
 func offer(l locker, arrivals []time.Duration, sleepUntil func(time.Time)) latencies {
 	resources := freeResources(len(arrivals))
 	took := make([]time.Duration, len(arrivals)) // 0: failed
@@ -114,7 +119,8 @@ func pair(l locker, resource string) error {
 	return unlock()
 }
 
-// warmUp makes n pairs at once with each variant, which loads the scripts. It fails the benchmark if none of them succeeds.
+// warmUp makes n pairs at once with each variant, which loads the scripts. It fails the benchmark
+// if none of them succeeds.
 func warmUp(b testing.TB, ls []locker, n int) {
 	for _, l := range ls {
 		if len(offer(l, make([]time.Duration, n), func(time.Time) {}).pairs) == 0 {

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkBadNodes compares a pool with one hung and one refusing node with a healthy pool in the same run.
+// BenchmarkBadNodes compares a pool with one hung and one refusing node with a healthy pool in the
+// same run.
 func BenchmarkBadNodes(b *testing.B) {
 	set := startNodes(b)
 	_, healthy := newRedlock(b, set.URLs())

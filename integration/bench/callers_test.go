@@ -11,8 +11,9 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 )
 
-// BenchmarkCallers measures the throughput of Lock + Unlock on loopback, at saturation. On five servers the settings are the defaults. On
-// one they are those of WithBestEffort, and bsm/redislock takes part.
+// BenchmarkCallers measures the throughput of Lock + Unlock on loopback, at saturation. On five
+// servers the settings are the defaults. On one they are those of WithBestEffort, and bsm/redislock
+// takes part.
 func BenchmarkCallers(b *testing.B) {
 	t := newTable("servers", "callers", "variant", "pairs/s", "redlock's throughput", "least", "most", "Lock p50", "Lock p99", "failed")
 	defer t.print()
@@ -41,7 +42,8 @@ func BenchmarkCallers(b *testing.B) {
 
 const redislockName = "bsm/redislock"
 
-// variantsOnOneServer starts a server, and returns the variants that onlyEnv selects. FailFast is left out, for it has no node to skip.
+// variantsOnOneServer starts a server, and returns the variants that onlyEnv selects. FailFast is
+// left out, for it has no node to skip.
 func variantsOnOneServer(b testing.TB, concurrent int) []locker {
 	urls := servers.Start(b, 1).URLs()
 	ls := slices.DeleteFunc(redsyncVariants(b, urls, concurrent), locker.failsFast)

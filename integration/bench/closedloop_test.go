@@ -19,7 +19,8 @@ type sample struct {
 	failed   int
 }
 
-// sideBySide lets the variants take turns in short closed-loop rounds, and returns each one's samples.
+// sideBySide lets the variants take turns in short closed-loop rounds, and returns each one's
+// samples.
 func sideBySide(b testing.TB, ls []locker, callers int) [][]sample {
 	const each = 400 * time.Millisecond
 	require.NotEmpty(b, ls, "%s matches no variant", onlyEnv)
@@ -33,8 +34,8 @@ func sideBySide(b testing.TB, ls []locker, callers int) [][]sample {
 	})
 }
 
-// measure makes callers lock and unlock without a pause for d. Each cycles through resources of its own: with a single one, redsync's
-// FailFast would wait for keys that it has left behind.
+// measure makes callers lock and unlock without a pause for d. Each cycles through resources of its
+// own: with a single one, redsync's FailFast would wait for keys that it has left behind.
 func measure(l locker, callers int, d time.Duration) sample {
 	perCaller := max(8, 2048/callers)
 	resources := freeResources(callers * perCaller)
@@ -66,7 +67,8 @@ func measure(l locker, callers int, d time.Duration) sample {
 	return s
 }
 
-// loop is one caller. It returns how long Lock took in each pair that succeeded, and the number of the others.
+// loop is one caller. It returns how long Lock took in each pair that succeeded, and the number of
+// the others.
 func loop(ctx context.Context, l locker, resources []string, stop *atomic.Bool) (took []time.Duration, failed int) {
 	for i := 0; !stop.Load(); i++ {
 		begin := time.Now()

@@ -15,9 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkShards measures how much processor time a pair of Lock and Unlock takes on the busiest master of a cluster without replicas.
-// A master runs commands on one core, so that time limits the cluster. One caller shows the cost without batching. Pools batch
-// separately, so several prefixes are also measured with 64 callers for each.
+// BenchmarkShards measures how much processor time a pair of Lock and Unlock takes on the busiest
+// master of a cluster without replicas. A master runs commands on one core, so that time limits the
+// cluster. One caller shows the cost without batching. Pools batch separately, so several prefixes
+// are also measured with 64 callers for each.
 func BenchmarkShards(b *testing.B) {
 	t := newTable("shards", "votes", "key prefixes", "callers", "busiest master, CPU per pair", "all masters",
 		"pairs/s at half a core", "measured pairs/s", "failed")
@@ -56,7 +57,8 @@ func layoutsOn(shards int) (all []layout) {
 	return slices.Compact(all)
 }
 
-// open returns a locker that spreads resources over a pool for each prefix. No two of their votes are on one master.
+// open returns a locker that spreads resources over a pool for each prefix. No two of their votes
+// are on one master.
 func (l layout) open(b testing.TB, cluster *servers.Cluster) locker {
 	var pools []lockFunc
 	var taken []*servers.Member
@@ -85,7 +87,8 @@ func openOnCluster(b testing.TB, cluster *servers.Cluster, prefix string, votes 
 	return p
 }
 
-// measureMasters is measure, with the microseconds of processor time that a pair takes on the busiest master and on all together.
+// measureMasters is measure, with the microseconds of processor time that a pair takes on the
+// busiest master and on all together.
 func measureMasters(b testing.TB, cluster *servers.Cluster, l locker, callers int) (s sample, busiest, all float64) {
 	masters := cluster.All()
 	before := make([]float64, len(masters))

@@ -24,7 +24,8 @@ const contenderEnv = "REDLOCK_BENCH_CONTENDER"
 type contender struct {
 	URLs    []string
 	Redsync bool // by redsync instead
-	// Hold is how many resources it holds until its input ends. With 0 it locks and unlocks one on command.
+	// Hold is how many resources it holds until its input ends. With 0 it locks and unlocks one on
+	// command.
 	Hold int
 
 	Routes []route // instead: it only relays connections

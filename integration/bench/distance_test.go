@@ -16,7 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// distance is the round-trip time to each node, in milliseconds. A single value stands for all nodes.
+// distance is the round-trip time to each node, in milliseconds. A single value stands for all
+// nodes.
 type distance []int
 
 // unequal has a quorum in the client's region, one node in the next region, and one overseas.
@@ -40,8 +41,8 @@ type route struct {
 	RoundTrip time.Duration
 }
 
-// far returns URLs that lead to the same servers over a distance. A separate process relays the bytes, so that the callers under test do
-// not slow it down.
+// far returns URLs that lead to the same servers over a distance. A separate process relays the
+// bytes, so that the callers under test do not slow it down.
 func far(b testing.TB, urls []string, d distance) []string {
 	if d.longest() == 0 {
 		return urls
@@ -77,8 +78,9 @@ func (c contender) relay(b testing.TB) {
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 }
 
-// punctual returns a fixed latency that also wakes the process when the bytes are due, so that the relay's timers fire on time. Otherwise
-// each direction would take up to 1 ms longer, depending on the traffic. Its goroutine ends with the benchmark.
+// punctual returns a fixed latency that also wakes the process when the bytes are due, so that the
+// relay's timers fire on time. Otherwise each direction would take up to 1 ms longer, depending on
+// the traffic. Its goroutine ends with the benchmark.
 func punctual(b testing.TB, oneWay time.Duration) relay.Latency {
 	sleepUntil := newAlarm(b)
 	due := make(chan time.Time, 1<<14)

@@ -1,6 +1,6 @@
-// Package bench compares redlock with redsync, on go-redis and on rueidis, with bsm/redislock, and with etcd's mutex. Machines are noisy,
-// so the variants take turns in short rounds on the same servers, and the results are ratios within one run. They are printed as Markdown
-// tables.
+// Package bench compares redlock with redsync, on go-redis and on rueidis, with bsm/redislock, and
+// with etcd's mutex. Machines are noisy, so the variants take turns in short rounds on the same
+// servers, and the results are ratios within one run. They are printed as Markdown tables.
 //
 // `make bench-fleet` runs the benchmarks of many pools, and `make bench` all others. Their figures
 // are in docs/performance.md and docs/internals/benchmarks.md. A row of a table is a sub-benchmark:

@@ -14,8 +14,9 @@ import (
 
 const etcdName = "etcd"
 
-// etcdVariant returns etcd's mutex on three new members. The round-trip time between them is the same as from the client to them, and they
-// sync their logs to one disk. The result is empty if onlyEnv excludes etcd, or if it is not installed.
+// etcdVariant returns etcd's mutex on three new members. The round-trip time between them is the
+// same as from the client to them, and they sync their logs to one disk. The result is empty if
+// onlyEnv excludes etcd, or if it is not installed.
 func etcdVariant(b testing.TB, d distance) []locker {
 	if !selected(b, etcdName) {
 		return nil

@@ -18,8 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkHeld measures what held locks cost while the watchdog renews them. The bytes include a resource name and the caller's pointer
-// to the lock. For 10 000 locks, it compares the processor time with that of redsync's Extend at the same interval.
+// BenchmarkHeld measures what held locks cost while the watchdog renews them. The bytes include a
+// resource name and the caller's pointer to the lock. For 10 000 locks, it compares the processor
+// time with that of redsync's Extend at the same interval.
 func BenchmarkHeld(b *testing.B) {
 	t := newTable("held locks", "nodes", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores",
 		"extra goroutines", "lost", "worst lateness")
@@ -34,7 +35,8 @@ func BenchmarkHeld(b *testing.B) {
 		{nodes, 10_000, shortTTL, shortTTL, true},
 		{nodes, 100_000, defaultTTL, defaultTTL / 3, false},
 		{1, 100_000, defaultTTL, defaultTTL / 3, false},
-		// For a million locks the default TTL would take 100 000 renewals a second, too many for two cores.
+		// For a million locks the default TTL would take 100 000 renewals a second, too many for
+		// two cores.
 		{nodes, 1_000_000, 2 * time.Minute, 40 * time.Second, false},
 	} {
 		b.Run(fmt.Sprintf("locks=%d,nodes=%d", row.n, row.nodes), func(b *testing.B) {
@@ -102,8 +104,8 @@ func awaitRenewal(b testing.TB, locks []*redlock.Lock, since time.Time, ttl time
 	}, ttl, 100*time.Millisecond, "a lock was neither renewed nor lost")
 }
 
-// redsyncHeld returns how many cores redsync on rueidis uses for n locks. 64 goroutines share the work, and extend each lock once an
-// interval.
+// redsyncHeld returns how many cores redsync on rueidis uses for n locks. 64 goroutines share the
+// work, and extend each lock once an interval.
 func redsyncHeld(b testing.TB, urls []string, n int, interval, watch time.Duration) float64 {
 	rs := onRueidis(b, urls)
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout+watch)

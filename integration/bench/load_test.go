@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkLoad measures TryLock + Unlock without a pause by 5 000 callers, with default settings. Meanwhile the same pool holds 20
-// locks with a TTL of 2 s. The overload must neither fail a call nor cost a held lock. redsync runs on rueidis, with FailFast and
-// one try.
+// BenchmarkLoad measures TryLock + Unlock without a pause by 5 000 callers, with default settings.
+// Meanwhile the same pool holds 20 locks with a TTL of 2 s. The overload must neither fail a call
+// nor cost a held lock. redsync runs on rueidis, with FailFast and one try.
 func BenchmarkLoad(b *testing.B) {
 	const callers, held = 5000, 20
 	t := newTable("distance", "pairs/s", "Lock p50", "Lock p99", "failed", "held locks lost", "redsync's pairs/s", "failed")
@@ -49,7 +49,8 @@ func BenchmarkLoad(b *testing.B) {
 
 const tryingRedsyncName = redsyncName + " rueidis FailFast"
 
-// tryingRedsync returns redsync's counterpart of TryLock, in the variant that copes best with many concurrent calls.
+// tryingRedsync returns redsync's counterpart of TryLock, in the variant that copes best with many
+// concurrent calls.
 func tryingRedsync(b testing.TB, urls []string) locker {
 	return redsyncLocker(onRueidis(b, urls), redsync.WithExpiry(defaultTTL), redsync.WithFailFast(true), redsync.WithTries(1))
 }

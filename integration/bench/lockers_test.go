@@ -19,7 +19,8 @@ const (
 	// setUpTimeout bounds each step that prepares a measurement.
 	setUpTimeout = 30 * time.Second
 
-	// onlyEnv is the environment variable with a regular expression. Only variants whose names match it are compared.
+	// onlyEnv is the environment variable with a regular expression. Only variants whose names
+	// match it are compared.
 	onlyEnv = "REDLOCK_BENCH_ONLY"
 
 	redlockName = "redlock"
@@ -34,8 +35,8 @@ type locker struct {
 	lock lockFunc
 }
 
-// variants returns redlock with default settings and the four variants of redsync, as far as onlyEnv selects them. Each is connected, and
-// prepared for that many concurrent calls.
+// variants returns redlock with default settings and the four variants of redsync, as far as
+// onlyEnv selects them. Each is connected, and prepared for that many concurrent calls.
 func variants(b testing.TB, urls []string, concurrent int) []locker {
 	// The peers come first: their many new connections could make a pool's requests time out.
 	peers := redsyncVariants(b, urls, concurrent)
@@ -77,7 +78,8 @@ func awaitAllNodes(b testing.TB, p *redlock.Pool) {
 	}, setUpTimeout, 10*time.Millisecond, "a node does not vote")
 }
 
-// newRedlock returns a ready pool whose TTL and restart guard are shortTTL, so that short benchmarks include renewals.
+// newRedlock returns a ready pool whose TTL and restart guard are shortTTL, so that short
+// benchmarks include renewals.
 func newRedlock(b testing.TB, urls []string, opts ...redlock.Option) (*redlock.Pool, locker) {
 	short := []redlock.Option{redlock.WithTTL(shortTTL), redlock.WithRestartGuard(shortTTL), redlock.WithFailover(0)}
 	p := openPool(b, urls, append(short, opts...)...)

@@ -21,8 +21,8 @@ func startNodes(b testing.TB, opts ...servers.Option) *servers.Set {
 	return set
 }
 
-// startReplicated starts n masters that vote at once. Each has a replica on loopback, and the settings that
-// docs/setup.md#replicas-and-sentinel advises.
+// startReplicated starts n masters that vote at once. Each has a replica on loopback, and the
+// settings that docs/setup.md#replicas-and-sentinel advises.
 func startReplicated(b testing.TB, n int) *servers.Set {
 	opts := []servers.Option{servers.WithProvider(servers.Processes), servers.WithMinReplicas(1, 10*time.Second)}
 	masters, replicas := servers.Start(b, n, opts...), servers.Start(b, n, opts...)

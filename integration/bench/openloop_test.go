@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The calls per second of each variant. At the same time they get fewer, so that the machine is not busy: that would hide their differences.
+// The calls per second of each variant. At the same time they get fewer, so that the machine is not
+// busy: that would hide their differences.
 const (
 	rateInTurns  = 300
 	rateTogether = 60
@@ -37,8 +38,9 @@ func (d deployment) String() string {
 	return fmt.Sprint(d.distance, ",plain")
 }
 
-// BenchmarkOpenLoop measures the latency of Lock + Unlock on free resources, with default settings, for calls that arrive at random. The
-// variants take turns for the p50, and run at the same time for the p99.
+// BenchmarkOpenLoop measures the latency of Lock + Unlock on free resources, with default settings,
+// for calls that arrive at random. The variants take turns for the p50, and run at the same time
+// for the p99.
 func BenchmarkOpenLoop(b *testing.B) {
 	t := newTable("deployment", "variant", "p50", "p99", "p50 vs best redsync", "p99 vs best redsync", "failed")
 	defer t.print()
@@ -58,7 +60,8 @@ func BenchmarkOpenLoop(b *testing.B) {
 				t.add(d, l.name, inTurns[i].p50(), atOnce[i].p99(), p50, p99, inTurns[i].failed+atOnce[i].failed)
 			}
 			if d.etcd {
-				// etcd starts only now, so that its heartbeats and disk writes disturb no other variant.
+				// etcd starts only now, so that its heartbeats and disk writes disturb no other
+				// variant.
 				etcd := etcdVariant(b, d.distance)
 				warmUp(b, etcd, 16)
 				for _, r := range offerInTurns(b, etcd, rateInTurns, rounds, turn) {
@@ -77,12 +80,14 @@ func (d deployment) variants(b *testing.B) []locker {
 	} else {
 		set = startNodes(b)
 	}
-	// Twice the mean number of requests that are under way to a node (Little's law), and some for clusters of arrivals.
+	// Twice the mean number of requests that are under way to a node (Little's law), and some for
+	// clusters of arrivals.
 	concurrent := int(2*(2*rateInTurns*d.distance.longest().Seconds())) + 18
 	return variants(b, far(b, set.URLs(), d.distance), concurrent)
 }
 
-// againstBest reports a quantile of redlock as a multiple of the lowest of any redsync variant. It returns a cell that names the variant.
+// againstBest reports a quantile of redlock as a multiple of the lowest of any redsync variant. It
+// returns a cell that names the variant.
 func againstBest(b *testing.B, ls []locker, all []latencies, name string, of func(latencies) time.Duration) any {
 	best := -1
 	for i, l := range ls {

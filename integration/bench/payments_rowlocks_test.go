@@ -8,8 +8,8 @@ import (
 	"github.com/redlock/redlock/examples/payments/ledger"
 )
 
-// byBatchedRowLocks batches as the example service does, but needs no Redis. The payments that wait for one payee in an instance share a
-// transaction, which locks the rows of all their accounts.
+// byBatchedRowLocks batches as the example service does, but needs no Redis. The payments that wait
+// for one payee in an instance share a transaction, which locks the rows of all their accounts.
 func (k *bank) byBatchedRowLocks(testing.TB) payFunc {
 	var mu sync.Mutex                  // guards open
 	open := map[string]*paymentBatch{} // by payee: the batch that new payments join

@@ -25,7 +25,8 @@ import (
 const (
 	bankAccounts = 10_000
 	bankOpening  = 1_000_000
-	// hotAccount sorts after the others, which are numbers: who locks in order holds it for the shortest time.
+	// hotAccount sorts after the others, which are numbers: who locks in order holds it for the
+	// shortest time.
 	hotAccount = "shop"
 
 	bankInstances = 4 // of each variant, as of a service; each has its own Redis clients
@@ -44,8 +45,9 @@ type bank struct {
 	booked int          // how many have been acknowledged
 }
 
-// BenchmarkPayments measures payments a second, with Redis and PostgreSQL 2 ms away. Every variant checks the idempotency key and the
-// funds, and writes two balances, two entries, the transfer and an outbox event.
+// BenchmarkPayments measures payments a second, with Redis and PostgreSQL 2 ms away. Every variant
+// checks the idempotency key and the funds, and writes two balances, two entries, the transfer and
+// an outbox event.
 func BenchmarkPayments(b *testing.B) {
 	bank := openBank(b)
 	var ls []locker
@@ -105,7 +107,8 @@ func openBank(b testing.TB) *bank {
 	return k
 }
 
-// measure has the callers pay without a pause for d, waits for the payments under way, and checks the books.
+// measure has the callers pay without a pause for d, waits for the payments under way, and checks
+// the books.
 func (k *bank) measure(b testing.TB, instances []payFunc, d time.Duration, draw func() (from, to string)) sample {
 	ctx, cancel := context.WithTimeout(context.Background(), d+2*time.Minute)
 	defer cancel()
@@ -134,7 +137,8 @@ func (k *bank) measure(b testing.TB, instances []payFunc, d time.Duration, draw 
 	return s
 }
 
-// audit checks that the acknowledged payments, and no others, are in all tables, and that each balance equals its entries.
+// audit checks that the acknowledged payments, and no others, are in all tables, and that each
+// balance equals its entries.
 func (k *bank) audit(b testing.TB) {
 	type totals struct{ transfers, entries, events, money, wrongBalances int }
 	var got totals
@@ -152,8 +156,9 @@ func (k *bank) byRowLocks(testing.TB) payFunc {
 	}
 }
 
-// byRedsync uses the faster driver. An instance's callers queue in front of it, so that only one of them polls Redis for an account, and
-// can do so every few milliseconds. FailFast gains nothing at equal distances. Its transaction has no fence, and so one statement less.
+// byRedsync uses the faster driver. An instance's callers queue in front of it, so that only one of
+// them polls Redis for an account, and can do so every few milliseconds. FailFast gains nothing at
+// equal distances. Its transaction has no fence, and so one statement less.
 func (k *bank) byRedsync(b testing.TB) payFunc {
 	l := redsyncLocker(onRueidis(b, k.urls), redsync.WithExpiry(defaultTTL), redsync.WithTries(1<<30),
 		redsync.WithRetryDelayFunc(func(int) time.Duration { return rand.N(10 * time.Millisecond) }))
@@ -277,7 +282,8 @@ func approve(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) (m
 	return balances, err
 }
 
-// readBalances runs a query whose rows have an account, its balance, and whether an idempotency key is used.
+// readBalances runs a query whose rows have an account, its balance, and whether an idempotency key
+// is used.
 func readBalances(ctx context.Context, tx *sql.Tx, query string, args ...any) (map[string]int64, error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {

@@ -17,7 +17,8 @@ const (
 	legendTop               = 380
 )
 
-// The background is transparent. These colours have a contrast of at least 3:1 to both white and GitHub's dark theme.
+// The background is transparent. These colours have a contrast of at least 3:1 to both white and
+// GitHub's dark theme.
 const ink = "#768390"
 
 var colours = map[string]string{redlockName: "#e5484d", "redsync go-redis": "#3987e5", "redsync rueidis": "#199e70", etcdName: "#a371f7"}

@@ -22,8 +22,8 @@ const (
 	failFastSuffix = " FailFast"
 )
 
-// redsyncVariants returns redsync on both drivers, with and without FailFast, as far as onlyEnv selects them. The two variants of a
-// driver share its connections.
+// redsyncVariants returns redsync on both drivers, with and without FailFast, as far as onlyEnv
+// selects them. The two variants of a driver share its connections.
 func redsyncVariants(b testing.TB, urls []string, concurrent int) []locker {
 	var ls []locker
 	for _, driver := range []struct {
@@ -60,8 +60,9 @@ func onGoRedis(b testing.TB, urls []string, concurrent int) *redsync.Redsync {
 	return redsync.New(pools...)
 }
 
-// openGoRedis returns a client with an open connection for each concurrent call. It may open as many again, as FailFast leaves requests
-// behind, and at least as many as go-redis allows by default on a machine with six cores.
+// openGoRedis returns a client with an open connection for each concurrent call. It may open as
+// many again, as FailFast leaves requests behind, and at least as many as go-redis allows by
+// default on a machine with six cores.
 func openGoRedis(b testing.TB, url string, concurrent int) *redis.Client {
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
@@ -85,7 +86,8 @@ func openGoRedis(b testing.TB, url string, concurrent int) *redis.Client {
 	return c
 }
 
-// onRueidis returns redsync with one open connection to each node, on which rueidis pipelines concurrent requests.
+// onRueidis returns redsync with one open connection to each node, on which rueidis pipelines
+// concurrent requests.
 func onRueidis(b testing.TB, urls []string) *redsync.Redsync {
 	var pools []redsyncredis.Pool
 	for _, u := range urls {

@@ -27,7 +27,8 @@ func roundsOr(b testing.TB, usual int) int {
 	return n
 }
 
-// alternate runs each variant once a round, and returns each one's results. Each round begins with another variant.
+// alternate runs each variant once a round, and returns each one's results. Each round begins with
+// another variant.
 func alternate[T any](ls []locker, rounds int, run func(l locker, round int) T) [][]T {
 	all := make([][]T, len(ls))
 	for round := range rounds {
@@ -41,7 +42,8 @@ func alternate[T any](ls []locker, rounds int, run func(l locker, round int) T) 
 
 var resourcesNamed atomic.Int64
 
-// freeResources returns n names of 16 bytes that this process has not used. So no variant meets a key that another has left behind.
+// freeResources returns n names of 16 bytes that this process has not used. So no variant meets a
+// key that another has left behind.
 func freeResources(n int) []string {
 	names := make([]string, n)
 	for i := range names {

@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The effects of the servers' settings: these benchmarks give the figures of docs/performance.md#memory and
-// docs/internals/benchmarks.md#server-settings.
+// The effects of the servers' settings: these benchmarks give the figures of
+// docs/performance.md#memory and docs/internals/benchmarks.md#server-settings.
 
 var stateKey = protocol.Keyspace("lock:").State()
 
-// BenchmarkPersistence measures Lock + Unlock on servers without persistence, and with an append-only file that is
-// flushed each second or at every write. All five share one disk, so the load on it is higher than on separate
-// machines.
+// BenchmarkPersistence measures Lock + Unlock on servers without persistence, and with an
+// append-only file that is flushed each second or at every write. All five share one disk, so the
+// load on it is higher than on separate machines.
 func BenchmarkPersistence(b *testing.B) {
 	var ls []locker
 	for _, mode := range []struct {

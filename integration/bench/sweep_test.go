@@ -14,8 +14,9 @@ const plotEnv = "REDLOCK_BENCH_PLOT"
 
 var sweepRates = []int{100, 300, 1000, 2000, 3000, 5000, 7000, 10_000, 15_000, 20_000, 30_000, 50_000, 100_000}
 
-// BenchmarkSweep measures the latency of Lock + Unlock against the offered load: an open loop at a round-trip time of 2 ms, with default
-// settings. A variant drops out after the first rate that saturates it.
+// BenchmarkSweep measures the latency of Lock + Unlock against the offered load: an open loop at a
+// round-trip time of 2 ms, with default settings. A variant drops out after the first rate that
+// saturates it.
 func BenchmarkSweep(b *testing.B) {
 	const each = 750 * time.Millisecond
 	d := distance{2}
@@ -54,7 +55,8 @@ func BenchmarkSweep(b *testing.B) {
 	}
 }
 
-// isSaturated returns whether more than 1 % of the pairs failed, or the backlog took a fifth longer than the time in which it was offered.
+// isSaturated returns whether more than 1 % of the pairs failed, or the backlog took a fifth longer
+// than the time in which it was offered.
 func (l latencies) isSaturated(offered time.Duration) bool {
 	return 100*l.failed > len(l.pairs)+l.failed || l.elapsed > offered+offered/5
 }

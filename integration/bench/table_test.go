@@ -31,7 +31,8 @@ type micros float64
 
 func newTable(header ...string) *table { return &table{rows: [][]string{header}} }
 
-// add appends a row. A duration is shown in milliseconds, a float64 without decimals, and nil as a dash.
+// add appends a row. A duration is shown in milliseconds, a float64 without decimals, and nil as a
+// dash.
 func (t *table) add(cells ...any) {
 	var row []string
 	for _, cell := range cells {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// handovers measures the time from the moment at which another process begins to unlock until a waiting Lock returns
-// here. Between these measurements it measures an uncontended Lock.
+// handovers measures the time from the moment at which another process begins to unlock until a
+// waiting Lock returns here. Between these measurements it measures an uncontended Lock.
 func handovers(b *testing.B, c contender, n int, settle time.Duration) (handed, alone []time.Duration) {
 	other := start(b, c)
 	_, l := c.locker(b)
@@ -79,7 +79,8 @@ func BenchmarkLocalWaiters(b *testing.B) {
 	t.print()
 }
 
-// BenchmarkIdleWaiters measures 10 000 calls that wait for 10 000 resources. Another process holds these.
+// BenchmarkIdleWaiters measures 10 000 calls that wait for 10 000 resources. Another process holds
+// these.
 func BenchmarkIdleWaiters(b *testing.B) {
 	const n, watch = 10_000, 10 * time.Second
 	set := startNodes(b)

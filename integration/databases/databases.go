@@ -1,9 +1,11 @@
-// Package databases gives tests and benchmarks real SQL databases: PostgreSQL, PgBouncer in transaction mode, and MariaDB. The servers are
-// processes on 127.0.0.1, from Debian's packages. They die with the test binary, however it ends.
+// Package databases gives tests and benchmarks real SQL databases: PostgreSQL, PgBouncer in
+// transaction mode, and MariaDB. The servers are processes on 127.0.0.1, from Debian's packages.
+// They die with the test binary, however it ends.
 //
 //	db := databases.Start(t).Postgres(t).Open(t)
 //
-// A test is skipped if a server is not installed. With CI=true it fails. The package registers the drivers "pgx", "postgres" and "mysql".
+// A test is skipped if a server is not installed. With CI=true it fails. The package registers the
+// drivers "pgx", "postgres" and "mysql".
 package databases
 
 import (
@@ -21,8 +23,9 @@ import (
 	_ "github.com/lib/pq"
 )
 
-// Set is one server of each kind, started at its first use. Parallel tests may share it: each call gives a new, empty database. To share the
-// servers in a package, make a Set a variable, and Close it in TestMain.
+// Set is one server of each kind, started at its first use. Parallel tests may share it: each call
+// gives a new, empty database. To share the servers in a package, make a Set a variable, and Close
+// it in TestMain.
 type Set struct {
 	// NoSync makes commits quick and not durable. Leave it off in a benchmark.
 	NoSync bool
@@ -50,7 +53,8 @@ func (s *Set) Postgres(t testing.TB) Database {
 	return s.create(t, Database{Driver: PGX, Addr: addr, Name: "postgres"}, " WITH (FORCE)")
 }
 
-// PgBouncer returns a new database on PostgreSQL, behind PgBouncer in transaction mode with 20 server connections.
+// PgBouncer returns a new database on PostgreSQL, behind PgBouncer in transaction mode with 20
+// server connections.
 func (s *Set) PgBouncer(t testing.TB) Database {
 	t.Helper()
 	d := s.Postgres(t)
@@ -112,7 +116,8 @@ type Database struct {
 	pooled bool
 }
 
-// DSN returns the data source name for the driver. It has a query part, so further parameters follow an &.
+// DSN returns the data source name for the driver. It has a query part, so further parameters
+// follow an &.
 func (d Database) DSN() string {
 	if d.Driver == MySQL {
 		return fmt.Sprintf("root@tcp(%s)/%s?parseTime=true", d.Addr, d.Name)

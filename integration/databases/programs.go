@@ -85,8 +85,8 @@ func startMariaDB(noSync bool) (*server, error) {
 	})
 }
 
-// find returns the path of a binary in PATH, or else in the last directory that matches the pattern. If there is none, the error matches
-// exec.ErrNotFound.
+// find returns the path of a binary in PATH, or else in the last directory that matches the
+// pattern. If there is none, the error matches exec.ErrNotFound.
 func find(name, debianPackage, pattern string) (string, error) {
 	elsewhere, _ := filepath.Glob(filepath.Join(pattern, name))
 	slices.Reverse(elsewhere)

@@ -69,7 +69,8 @@ func (s *server) prepare() error {
 	return nil
 }
 
-// run starts the server on a free port. It watches the log: whoever answers on the port may be another process.
+// run starts the server on a free port. It watches the log: whoever answers on the port may be
+// another process.
 func (s *server) run() error {
 	l, err := net.Listen("tcp", host+":0")
 	if err != nil {
@@ -115,7 +116,8 @@ func (s *server) cmd(args []string) *exec.Cmd {
 	return cmd
 }
 
-// spawn starts the process from a thread that lives as long as the process: the kernel signals it when that thread ends.
+// spawn starts the process from a thread that lives as long as the process: the kernel signals it
+// when that thread ends.
 func (s *server) spawn(cmd *exec.Cmd) error {
 	started, exited := make(chan error, 1), make(chan struct{})
 	go func() {

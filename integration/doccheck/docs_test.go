@@ -37,7 +37,8 @@ func filesMatching(t *testing.T, pattern string) map[string]string {
 // mention is a piece of text in a file.
 type mention struct{ file, text string }
 
-// mentions returns the first group of each match of a pattern in some files. There must be one, or a test would check nothing.
+// mentions returns the first group of each match of a pattern in some files. There must be one, or
+// a test would check nothing.
 func mentions(t *testing.T, files, pattern string) (all []mention) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
@@ -82,7 +83,8 @@ func TestDocsNameDeclarationsThatExist(t *testing.T) {
 	}
 }
 
-// Code that a reader copies must compile. Its source is an example, a test, or a package that has tests or that a test imports.
+// Code that a reader copies must compile. Its source is an example, a test, or a package that has
+// tests or that a test imports.
 func TestDocsShowOnlyCodeThatTestsCompile(t *testing.T) {
 	var sources []string
 	tested := map[string]bool{}
@@ -113,7 +115,8 @@ func TestDocsShowOnlyCodeThatTestsCompile(t *testing.T) {
 	}
 }
 
-// codeOf returns Go source without indentation, empty lines and lines that are comments. Each line is between two newlines.
+// codeOf returns Go source without indentation, empty lines and lines that are comments. Each line
+// is between two newlines.
 func codeOf(source string) string {
 	var code strings.Builder
 	for line := range strings.Lines(source) {

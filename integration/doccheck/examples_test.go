@@ -50,8 +50,9 @@ func TestDocsCountAHelperAsHiddenUnlessTheWholeFileIsShown(t *testing.T) {
 		}))
 }
 
-// hiddenNames returns, for each example in the test files of a directory, the package-level names that it uses and godoc does not show.
-// Godoc shows a whole file if its only test function is that example, and otherwise the example's body.
+// hiddenNames returns, for each example in the test files of a directory, the package-level names
+// that it uses and godoc does not show. Godoc shows a whole file if its only test function is that
+// example, and otherwise the example's body.
 func hiddenNames(t *testing.T, sources map[string]string) (hidden []mention) {
 	t.Helper()
 	positions, packages := token.NewFileSet(), map[string][]*ast.File{}

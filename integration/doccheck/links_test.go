@@ -13,8 +13,8 @@ import (
 // online begins the URL of a file of this repository.
 const online = `https://github\.com/redlock/redlock/blob/main/`
 
-// linkChecker returns a function that asserts that a link of a file leads to a file, and to a heading if it has an anchor. The link is
-// relative to dir.
+// linkChecker returns a function that asserts that a link of a file leads to a file, and to a
+// heading if it has an anchor. The link is relative to dir.
 func linkChecker(t *testing.T) func(link mention, dir string) {
 	punctuation, anchors := regexp.MustCompile(`[^\w -]`), map[mention]bool{}
 	for _, heading := range mentions(t, pages, `(?m)^#+ (.*)`) {

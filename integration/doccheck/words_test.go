@@ -55,7 +55,8 @@ func TestDocsHaveTheDefaultsOfTheGodoc(t *testing.T) {
 	}
 }
 
-// An operator looks a message up by its words, so a table that quotes words which the code no longer has is of no use.
+// An operator looks a message up by its words, so a table that quotes words which the code no
+// longer has is of no use.
 func TestDocsQuoteMessagesThatTheCodeHas(t *testing.T) {
 	var literals []string
 	notTheLibrary := regexp.MustCompile(`_test\.go$|^internal/(cli|testkit)/`)

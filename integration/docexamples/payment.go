@@ -1,5 +1,6 @@
-// Package docexamples has the code that the README and the pages under docs/ show, where a godoc example cannot: it needs a SQL driver, or is
-// a test. integration/doccheck fails if a page differs from its source.
+// Package docexamples has the code that the README and the pages under docs/ show, where a godoc
+// example cannot: it needs a SQL driver, or is a test. integration/doccheck fails if a page differs
+// from its source.
 package docexamples
 
 import (
@@ -16,8 +17,9 @@ import (
 
 var ErrRefused = errors.New("invalid payment, insufficient funds, or a key of another payment")
 
-// Withdraw books a payment at most once, in the table entries (id TEXT PRIMARY KEY, account TEXT, cents BIGINT).
-// After any error but ErrRefused it may have been booked: call again with the same idempotency key.
+// Withdraw books a payment at most once, in the table entries (id TEXT PRIMARY KEY, account TEXT,
+// cents BIGINT). After any error but ErrRefused it may have been booked: call again with the same
+// idempotency key.
 func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, key, account string, cents int64) error {
 	if key == "" || account == "" || cents <= 0 {
 		return ErrRefused

@@ -100,7 +100,8 @@ func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
 	}
 }
 
-// stall makes PostgreSQL stop the payment "first" until resume is called. timing is that of a constraint trigger.
+// stall makes PostgreSQL stop the payment "first" until resume is called. timing is that of a
+// constraint trigger.
 func (b *bank) stall(timing string) (resume func()) {
 	b.exec(`CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'`)
 	b.exec(`CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON entries ` + timing + ` FOR EACH ROW WHEN (NEW.id = 'first') EXECUTE FUNCTION stall()`)

@@ -91,8 +91,8 @@ func TestAWriteWithoutAClaimWritesNothing(t *testing.T) {
 	require.Zero(t, mustClaim(t, s, 1))
 }
 
-// Old owners keep writing while later ones claim and write. A value that a claim has read must still be there at the
-// write.
+// Old owners keep writing while later ones claim and write. A value that a claim has read must
+// still be there at the write.
 func TestNoWriteIsLostBehindAClaim(t *testing.T) {
 	s := newStore(t)
 	var mu sync.Mutex // stands for the lock: one owner at a time, as far as the owners know

@@ -57,7 +57,8 @@ func TestEveryWriteLockOfTheContextIsClaimed(t *testing.T) {
 	})
 }
 
-// The waiting transaction only reads, so no conflict on the caller's own rows can save it from an old snapshot.
+// The waiting transaction only reads, so no conflict on the caller's own rows can save it from an
+// old snapshot.
 func TestATransactionThatWaitedSeesWhatTheOtherWrote(t *testing.T) {
 	on(t, levels, func(t *testing.T, s *site) {
 		for _, successor := range []func(context.Context) context.Context{
@@ -200,7 +201,8 @@ func TestAWaitForTheRowEndsWithTheContext(t *testing.T) {
 	})
 }
 
-// The table is as a master with a clock an hour ahead has left it, and its successor has no counters.
+// The table is as a master with a clock an hour ahead has left it, and its successor has no
+// counters.
 func TestBestEffortGoesOnAfterItsTokensHaveFallen(t *testing.T) {
 	on(t, dialects, func(t *testing.T, s *site) {
 		pay := func(ctx context.Context) error { return s.store.Tx(ctx, add(1)) }

@@ -105,8 +105,9 @@ func TestLaterOwnersGoOnWithinATTLOfAFreeze(t *testing.T) {
 	}
 }
 
-// watchNewestConnection returns a function that waits until MariaDB has closed the connection of an owner that has just frozen. The idle limit
-// ends at about the time of its lock, so an earlier thaw could have the claim cut off halfway.
+// watchNewestConnection returns a function that waits until MariaDB has closed the connection of an
+// owner that has just frozen. The idle limit ends at about the time of its lock, so an earlier thaw
+// could have the claim cut off halfway.
 func (s *site) watchNewestConnection() (awaitClosed func()) {
 	const others = " FROM information_schema.processlist WHERE db = database() AND id <> connection_id()"
 	isOpen := fmt.Sprint("SELECT count(*)", others, " AND id = ", s.number("SELECT max(id)"+others))

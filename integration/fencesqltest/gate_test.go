@@ -19,12 +19,14 @@ type gate struct {
 	db    *sql.DB      // connects through the gate
 	epoch atomic.Int64 // connections of an earlier epoch are forgotten
 	armed atomic.Bool
-	// shut means that new connections are refused, such as the one by which a driver cancels a statement.
+	// shut means that new connections are refused, such as the one by which a driver cancels a
+	// statement.
 	shut    atomic.Bool
 	commits chan heldCommit
 }
 
-// heldCommit is a COMMIT that the client has sent. Nothing else passes on its connection any more, except the answer.
+// heldCommit is a COMMIT that the client has sent. Nothing else passes on its connection any more,
+// except the answer.
 type heldCommit struct {
 	client, server net.Conn
 	request        []byte

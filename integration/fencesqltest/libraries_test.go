@@ -52,7 +52,8 @@ func (m mishap) after(err error, exec func(statement string)) error {
 	return err
 }
 
-// requireTruthful checks that deposit, which adds a cent, is fenced and returns nil only if it has committed.
+// requireTruthful checks that deposit, which adds a cent, is fenced and returns nil only if it has
+// committed.
 func (s *site) requireTruthful(deposit func(context.Context, mishap) error) {
 	former := s.own(resource)
 	require.NoError(s.t, deposit(former, none))

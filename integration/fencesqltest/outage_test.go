@@ -128,7 +128,8 @@ func TestDeadPooledConnectionsFailNoTx(t *testing.T) {
 	})
 }
 
-// A load balancer or firewall that has forgotten a connection answers the next statement with a reset.
+// A load balancer or firewall that has forgotten a connection answers the next statement with a
+// reset.
 func TestForgottenPooledConnectionsFailNoTx(t *testing.T) {
 	onEach(t, direct, func(t *testing.T, s *site) {
 		g := s.newGate()

@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newRole connects as a user without permissions. It is named after the database, because a server's databases share their users.
+// newRole connects as a user without permissions. It is named after the database, because a
+// server's databases share their users.
 func (s *site) newRole() (name string, db *sql.DB) {
 	name = s.database.Name
 	if s.dialect == fencesql.MySQL {

@@ -168,8 +168,9 @@ func (s *site) newStore(db *sql.DB, opts ...fencesql.Option) *fencesql.Store {
 	return store
 }
 
-// own takes the resources from whoever has them, as a failover that loses keys would. The former owner does not notice: a lease is not renewed.
-// The ctx does not end with the lock, so that only the store can refuse its work.
+// own takes the resources from whoever has them, as a failover that loses keys would. The former
+// owner does not notice: a lease is not renewed. The ctx does not end with the lock, so that only
+// the store can refuse its work.
 func (s *site) own(resources ...string) context.Context {
 	for _, name := range resources {
 		require.NoError(s.t, s.node.Client().Del(s.t.Context(), "lock:"+name).Err())
@@ -221,7 +222,8 @@ const readBalance = "SELECT cents FROM wallet WHERE id = 1"
 
 type work = func(context.Context, *sql.Tx) error
 
-// add reads the balance and writes the sum, so it loses an update unless something keeps others out.
+// add reads the balance and writes the sum, so it loses an update unless something keeps others
+// out.
 func add(cents int64) work {
 	return func(ctx context.Context, tx *sql.Tx) error {
 		var balance int64

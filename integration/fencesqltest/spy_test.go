@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 )
 
-// spy is a driver that reports each statement before it is sent, and rowsRead after the result of a count.
+// spy is a driver that reports each statement before it is sent, and rowsRead after the result of a
+// count.
 type spy struct {
 	inner  driver.Driver
 	dsn    string

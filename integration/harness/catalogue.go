@@ -46,7 +46,8 @@ var ServerFaults = []*Fault{
 		Inject: failover(masterKilled)},
 }
 
-// LinkFaults are the faults of the network between clients and nodes. They need the links of [World.Connect].
+// LinkFaults are the faults of the network between clients and nodes. They need the links of
+// [World.Connect].
 var LinkFaults = []*Fault{
 	{Name: "cut", Scope: OnLinks, Effect: takesNode, Min: moment, Max: while, Inject: cut},
 	{Name: "cut-requests", Scope: OnLinks, Effect: takesNode, Min: moment, Max: while, Inject: switched(link.BlackHoleRequests)},

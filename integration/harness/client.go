@@ -15,13 +15,15 @@ import (
 type Client struct {
 	*redlocktest.Recorder
 	Pool *redlock.Pool
-	// Close gives back the client's locks; those that a node does not confirm expire. It may be called again.
+	// Close gives back the client's locks; those that a node does not confirm expire. It may be
+	// called again.
 	Close func()
 
 	w *World
 }
 
-// Open returns a client with the site's settings, for these URLs. It is closed at the end of the run.
+// Open returns a client with the site's settings, for these URLs. It is closed at the end of the
+// run.
 func (w *World) Open(name string, urls []string, opts ...redlock.Option) *Client {
 	return w.newClient(name, nil, func(common []redlock.Option) (*redlock.Pool, error) {
 		return redlock.Open(urls, append(common, opts...)...)

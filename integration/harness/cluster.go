@@ -14,12 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Cluster is a Redis Cluster of three shards with a replica each. Its nodes are hash slots, each on another shard.
+// Cluster is a Redis Cluster of three shards with a replica each. Its nodes are hash slots, each on
+// another shard.
 type Cluster struct {
 	Timing
 	Votes     int           // 1 or 3
 	DownAfter time.Duration // cluster-node-timeout; 0: the server's default
-	// Direct means that no proxies stand between members and clients, so the site offers none of [ClusterFaults].
+	// Direct means that no proxies stand between members and clients, so the site offers none of
+	// [ClusterFaults].
 	Direct  bool
 	Options []servers.Option
 }
@@ -42,7 +44,8 @@ func (c Cluster) Start(t testing.TB) *Site {
 	return site
 }
 
-// Keyspace returns the site's keyspace as the server of a node has it: in a cluster, behind a hash tag.
+// Keyspace returns the site's keyspace as the server of a node has it: in a cluster, behind a hash
+// tag.
 func (s *Site) Keyspace(node int) protocol.Keyspace {
 	if n, ok := s.Nodes[node].(*slotNode); ok {
 		return n.slot.Keys(keyPrefix)

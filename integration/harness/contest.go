@@ -16,18 +16,22 @@ import (
 
 const (
 	heldLocks = 12
-	// coveted is how many of a taker's leases others try for. The newest outlast the others, and an old master has granted them.
+	// coveted is how many of a taker's leases others try for. The newest outlast the others, and an
+	// old master has granted them.
 	coveted   = 3
 	sharedKey = "shared" // the resource for which clients wait
 	tick      = 100 * time.Millisecond
 )
 
-// Contest is a workload of pools in the harness's process, which looks for locks that the servers have forgotten. Use a new one for each run.
+// Contest is a workload of pools in the harness's process, which looks for locks that the servers
+// have forgotten. Use a new one for each run.
 //
 //   - The holder keeps a dozen locks.
-//   - The taker takes leases on new names. Nothing renews them, so it believes in them however soon the servers forget them.
+//   - The taker takes leases on new names. Nothing renews them, so it believes in them however soon
+//     the servers forget them.
 //   - The laggard does the same on a [Group], where it clings to an old master for a guard.
-//   - The rival tries for all these locks. So does each newcomer, a short-lived client that knows nothing of earlier masters.
+//   - The rival tries for all these locks. So does each newcomer, a short-lived client that knows
+//     nothing of earlier masters.
 //   - The holder and the taker also wait for one shared lock, to read or write under it.
 type Contest struct {
 	w             *World // this group is set by Start, then read-only
@@ -88,7 +92,8 @@ func (c *Contest) Start(w *World) {
 	repeat(c.turnover, func() { c.arrive(ctx) })
 }
 
-// Ready returns nil if all nodes vote and have the held locks and the newest leases, and others have tried for these.
+// Ready returns nil if all nodes vote and have the held locks and the newest leases, and others
+// have tried for these.
 func (c *Contest) Ready(since time.Duration) error {
 	for _, client := range []*Client{c.holder, c.takers[0].Client} {
 		if client.votes() < len(c.w.Nodes) {
@@ -194,7 +199,8 @@ func (c *Contest) challenge(ctx context.Context) {
 	c.note(func() { c.lastRival = began })
 }
 
-// comeAndGo is a newcomer that keeps trying for the locks of others. So one of them begins soon after each promotion.
+// comeAndGo is a newcomer that keeps trying for the locks of others. So one of them begins soon
+// after each promotion.
 func (c *Contest) comeAndGo(ctx context.Context) {
 	began := c.w.History.Now()
 	client := c.open(fmt.Sprint("passer-", began), 0)
@@ -217,7 +223,8 @@ func (c *Contest) arrive(ctx context.Context) {
 	}
 }
 
-// steal tries for the locks of others, all at once: a node that has forgotten locks may grant them for a moment only.
+// steal tries for the locks of others, all at once: a node that has forgotten locks may grant them
+// for a moment only.
 func (c *Contest) steal(ctx context.Context, thief *Client) {
 	names := []string{heldName(0), heldName(1)}
 	c.note(func() {
@@ -237,7 +244,8 @@ func (c *Contest) steal(ctx context.Context, thief *Client) {
 	})
 }
 
-// must returns a function that takes the result of a Lock. Lock waits out every fault, so an error fails the test unless ctx has ended.
+// must returns a function that takes the result of a Lock. Lock waits out every fault, so an error
+// fails the test unless ctx has ended.
 func (c *Contest) must(ctx context.Context) func(*redlocktest.RecordedLock, error) *redlocktest.RecordedLock {
 	return func(l *redlocktest.RecordedLock, err error) *redlocktest.RecordedLock {
 		if err != nil && ctx.Err() == nil {

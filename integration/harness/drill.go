@@ -11,13 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newcomerPause is how long a new client may wait for its first lock while a minority of the nodes fails, if MaxPause is less.
+// newcomerPause is how long a new client may wait for its first lock while a minority of the nodes
+// fails, if MaxPause is less.
 const newcomerPause = 3 * time.Second
 
 // dialTimeout is the default of go-redis. A frozen master can hold a client for so long.
 const dialTimeout = 5 * time.Second
 
-// Drill is a schedule of one fault after the other, each on the next node. It needs a [Contest], and measures what each fault costs it.
+// Drill is a schedule of one fault after the other, each on the next node. It needs a [Contest],
+// and measures what each fault costs it.
 type Drill struct {
 	Faults   []*Fault      // it leaves out those that the site does not offer
 	Longest  time.Duration // for which a fault lasts, if it has a duration
@@ -81,7 +83,8 @@ func (c *Contest) measure(ctx context.Context, s Step) (cost Cost) {
 	return cost
 }
 
-// Checks returns [judge.Complete], and the bounds on what a fault may cost. Time in which this process stood still does not count.
+// Checks returns [judge.Complete], and the bounds on what a fault may cost. Time in which this
+// process stood still does not count.
 func (d *Drill) Checks() []judge.Check {
 	isMinority := func(c Cost) bool { return len(d.w.Nodes) > 1 && c.Scope == OnNode }
 	return append(judge.Complete(),
@@ -134,7 +137,8 @@ func (d *Drill) checkMasked(c Cost, stalled time.Duration) error {
 	return nil
 }
 
-// checkBrief also measures the servers: a cluster is down until it has elected a master, which takes longer on a busy machine.
+// checkBrief also measures the servers: a cluster is down until it has elected a master, which
+// takes longer on a busy machine.
 func (d *Drill) checkBrief(c Cost, stalled time.Duration) error {
 	if c.Pause > d.MaxPause+stalled || c.FirstPause > max(d.MaxPause, newcomerPause)+stalled {
 		return fmt.Errorf("a free lock took %v, and %v for a newcomer", c.Pause, c.FirstPause)
@@ -142,7 +146,8 @@ func (d *Drill) checkBrief(c Cost, stalled time.Duration) error {
 	return nil
 }
 
-// checkDeposed applies to any number of nodes: an old master that goes on makes its node vote twice.
+// checkDeposed applies to any number of nodes: an old master that goes on makes its node vote
+// twice.
 func (d *Drill) checkDeposed(c Cost, stalled time.Duration) error {
 	if c.OldWrote > d.w.Failover+stalled {
 		return fmt.Errorf("the old master took writes for %v after the promotion; these settings need a longer WithFailover", c.OldWrote)
@@ -151,7 +156,8 @@ func (d *Drill) checkDeposed(c Cost, stalled time.Duration) error {
 }
 
 func (d *Drill) checkResumed(c Cost, stalled time.Duration) error {
-	// Clients look for the new master once the old one refuses them, and find it once the endpoint leads there.
+	// Clients look for the new master once the old one refuses them, and find it once the endpoint
+	// leads there.
 	found := max(c.Found, c.Promoted+c.OldWrote) + stalled
 	// Recovery covers the default timeout of a spare node, but the only node is needed. With
 	// WithNodeTimeout, a silent server has up to twice that time to answer.

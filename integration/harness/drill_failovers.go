@@ -58,7 +58,8 @@ type masterChange struct {
 	alone                  time.Duration // from then on only the new master can have granted locks
 	lastWrite              atomic.Int64  // that the old master took
 	froze                  bool
-	// overslept means that the old master was frozen for longer than F: no setting stops its writes, so clients must refuse it.
+	// overslept means that the old master was frozen for longer than F: no setting stops its
+	// writes, so clients must refuse it.
 	overslept bool
 }
 
@@ -90,7 +91,8 @@ func timed(name string, play func(*masterChange)) *Fault {
 	}}
 }
 
-// kill ends the master. It comes back empty and believes that it is a master, until a Sentinel finds it.
+// kill ends the master. It comes back empty and believes that it is a master, until a Sentinel
+// finds it.
 func (h *masterChange) kill() {
 	h.old.Kill()
 	h.replace()
@@ -101,7 +103,8 @@ func (h *masterChange) kill() {
 	h.awaitVote()
 }
 
-// freeze stops the master until it is replaced. Then it goes on as if nothing had happened, and clients with its address find a master.
+// freeze stops the master until it is replaced. Then it goes on as if nothing had happened, and
+// clients with its address find a master.
 func (h *masterChange) freeze() {
 	h.old.Freeze()
 	h.froze = true
@@ -110,7 +113,8 @@ func (h *masterChange) freeze() {
 	h.awaitVote()
 }
 
-// cutOff takes the replicas and the Sentinels from the master. It still serves the clients that reach it.
+// cutOff takes the replicas and the Sentinels from the master. It still serves the clients that
+// reach it.
 func (h *masterChange) cutOff() {
 	h.old.CutOff()
 	h.replace()
@@ -140,7 +144,8 @@ func (h *masterChange) plan() {
 	h.awaitVote()
 }
 
-// promoteByHand promotes a replica, and tells the old master only later. The other replica stays with it, so it goes on taking writes.
+// promoteByHand promotes a replica, and tells the old master only later. The other replica stays
+// with it, so it goes on taking writes.
 func (h *masterChange) promoteByHand() {
 	h.promote(h.group.Replicas()[0])
 	time.Sleep(h.Failover * 7 / 10)
@@ -148,8 +153,9 @@ func (h *masterChange) promoteByHand() {
 	h.awaitVote()
 }
 
-// thereAndBack is promoteByHand, followed by a failover back to the old master. That is still the same process, but its data is now a copy
-// without the locks that it granted last. The rival asks nothing while the server is a replica, so its connection shows it none of that.
+// thereAndBack is promoteByHand, followed by a failover back to the old master. That is still the
+// same process, but its data is now a copy without the locks that it granted last. The rival asks
+// nothing while the server is a replica, so its connection shows it none of that.
 func (h *masterChange) thereAndBack() {
 	h.promote(h.group.Replicas()[0])
 	time.Sleep(h.Failover * 7 / 10)
@@ -163,8 +169,8 @@ func (h *masterChange) thereAndBack() {
 	h.awaitVote()
 }
 
-// cutOffThenFreeze wakes a master whose INFO shows how long its replicas have been silent. It still accepts writes until it counts them
-// again, up to a second later.
+// cutOffThenFreeze wakes a master whose INFO shows how long its replicas have been silent. It still
+// accepts writes until it counts them again, up to a second later.
 func (h *masterChange) cutOffThenFreeze() {
 	h.old.CutOff()
 	time.Sleep(100 * time.Millisecond) // it reads what was on its way
@@ -172,8 +178,8 @@ func (h *masterChange) cutOffThenFreeze() {
 	h.wakeBesideSuccessor()
 }
 
-// freezeThenCutOff wakes a master in whose sockets acknowledgements wait. It takes them for new, so INFO shows no lag, and it accepts writes
-// for another min-replicas-max-lag.
+// freezeThenCutOff wakes a master in whose sockets acknowledgements wait. It takes them for new, so
+// INFO shows no lag, and it accepts writes for another min-replicas-max-lag.
 func (h *masterChange) freezeThenCutOff() {
 	h.old.Freeze()
 	time.Sleep(1500 * time.Millisecond) // replicas acknowledge once a second
@@ -181,8 +187,9 @@ func (h *masterChange) freezeThenCutOff() {
 	h.wakeBesideSuccessor()
 }
 
-// wakeBesideSuccessor replaces the frozen master, takes a lock on the new one, and thaws the old one. A client that still has the old
-// address asks for the same lock, for as long as the old master may accept writes.
+// wakeBesideSuccessor replaces the frozen master, takes a lock on the new one, and thaws the old
+// one. A client that still has the old address asks for the same lock, for as long as the old
+// master may accept writes.
 func (h *masterChange) wakeBesideSuccessor() {
 	h.froze = true
 	h.replace()
@@ -235,14 +242,16 @@ func (h *masterChange) promote(next *servers.Server) {
 	h.found = h.History.Now()
 }
 
-// repoint makes the other members follow a master that was promoted by hand. It takes no writes until one has copied its data.
+// repoint makes the other members follow a master that was promoted by hand. It takes no writes
+// until one has copied its data.
 func (h *masterChange) repoint() {
 	require.NoError(h.T, h.group.AwaitWhole())
 	h.followed = h.History.Now()
 }
 
-// awaitVote waits until the new master grants a lease. Two kinds of lease on it do not count. One was only replicated there: so the call must
-// have begun after the old master's last write. The other was copied there with the votes of other nodes: such a copy adds no margin.
+// awaitVote waits until the new master grants a lease. Two kinds of lease on it do not count. One
+// was only replicated there: so the call must have begun after the old master's last write. The
+// other was copied there with the votes of other nodes: such a copy adds no margin.
 func (h *masterChange) awaitVote() {
 	next := h.group.Server()
 	h.alone = h.History.Now()

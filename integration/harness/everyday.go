@@ -30,14 +30,19 @@ const (
 	newPoolPrefix = judge.ProbePrefix + "new-"
 )
 
-// Everyday is the workload of a company whose locks are nearly always free, so that each error and each refusal needs an explanation. It
-// sets no timing, and needs servers with [WithAccount]. Use a new one for each run.
+// Everyday is the workload of a company whose locks are nearly always free, so that each error and
+// each refusal needs an explanation. It sets no timing, and needs servers with [WithAccount]. Use a
+// new one for each run.
 //
-//   - Three hosts have a running pool each. The second spells the addresses differently, and the third lists them in reverse.
-//   - Each holds locks from start to end, and keeps making its share of the kinds of call, on resources that nobody else wants.
-//   - All three keep starting the same job at the same time, by Do with WithOnce and by "redlock run -E 0 --once".
+//   - Three hosts have a running pool each. The second spells the addresses differently, and the
+//     third lists them in reverse.
+//   - Each holds locks from start to end, and keeps making its share of the kinds of call, on
+//     resources that nobody else wants.
+//   - All three keep starting the same job at the same time, by Do with WithOnce and by "redlock
+//     run -E 0 --once".
 //   - New pools come and go, each with one call.
-//   - redsync does the same as far as it can, on the same servers. Take it out of the evidence by Split([Redsync]).
+//   - redsync does the same as far as it can, on the same servers. Take it out of the evidence by
+//     Split([Redsync]).
 type Everyday struct {
 	Command    string // the path of redlock
 	BestEffort bool
@@ -152,7 +157,8 @@ func (d *Everyday) String() string {
 	return "three hosts with every kind of call, new pools and cron jobs"
 }
 
-// repeat makes numbered calls until running ends, which does not cancel them. Ready waits for a caller that has a name.
+// repeat makes numbered calls until running ends, which does not cancel them. Ready waits for a
+// caller that has a name.
 func (d *Everyday) repeat(running context.Context, caller string, pause time.Duration, call func(ctx context.Context, n int) error) {
 	served := func(at time.Duration) {
 		d.mu.Lock()
@@ -171,8 +177,8 @@ func (d *Everyday) repeat(running context.Context, caller string, pause time.Dur
 	})
 }
 
-// callTimeout returns the deadline of a call that has one. It ends within the longer stalls, except where our calls are to outlast those as
-// redsync's do, which have no deadline.
+// callTimeout returns the deadline of a call that has one. It ends within the longer stalls, except
+// where our calls are to outlast those as redsync's do, which have no deadline.
 func (d *Everyday) callTimeout() time.Duration {
 	if d.BestEffort {
 		return 5 * time.Second
@@ -214,7 +220,8 @@ func (d *Everyday) comeAndGo(ctx context.Context, n int) error {
 	return unlocked(kind.call(ctx, c, fmt.Sprint(newPoolPrefix, kind.name, "-", n)))
 }
 
-// onAllHosts returns a call that starts a job on all hosts at once. It succeeds if each has run the job or left it to another.
+// onAllHosts returns a call that starts a job on all hosts at once. It succeeds if each has run the
+// job or left it to another.
 func onAllHosts(job func(ctx context.Context, host, n int) error) func(context.Context, int) error {
 	return func(ctx context.Context, n int) error {
 		return concurrently(hosts, func(host int) error { return job(ctx, host, n) })

@@ -32,7 +32,8 @@ func ByName(urls []string) (named []string) {
 	return named
 }
 
-// order returns the site's nodes in the order of a host's pool. The votes of a cluster have only one.
+// order returns the site's nodes in the order of a host's pool. The votes of a cluster have only
+// one.
 func (d *Everyday) order(host int) (nodes []int) {
 	for i := range d.w.Nodes {
 		nodes = append(nodes, i)

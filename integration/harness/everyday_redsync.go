@@ -12,7 +12,8 @@ import (
 // Redsync begins the names of the clients of [Everyday] that use redsync.
 const Redsync = "redsync-"
 
-// startRedsync starts as many callers as we have. All of them use TryLock, and all settings but the TTL are those of redsync and go-redis.
+// startRedsync starts as many callers as we have. All of them use TryLock, and all settings but the
+// TTL are those of redsync and go-redis.
 func (d *Everyday) startRedsync(running context.Context) {
 	open := func(name string, host int) worker.RedsyncClient {
 		return worker.NewRedsyncClient(d.connect(host), d.w.History.Client(Redsync+name), othersPrefix, d.w.TTL)

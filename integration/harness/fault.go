@@ -22,7 +22,8 @@ type Fault struct {
 	Inject   Injector
 }
 
-// Injector causes a fault. It returns the function that heals it, or nil if there is nothing to heal. That is called after an error, too.
+// Injector causes a fault. It returns the function that heals it, or nil if there is nothing to
+// heal. That is called after an error, too.
 type Injector func(w *World, s Step) (heal func() error, err error)
 
 // Scope is the targets that Random draws for a fault.
@@ -94,8 +95,9 @@ func (w *World) inject(ctx context.Context, s Step) error {
 	return heal()
 }
 
-// Begin causes a fault and records it. heal ends it, and returns once its nodes are whole. A fault that cannot be caused is undone at once,
-// and not recorded: it excuses nothing. All errors are also noted for the check "felt".
+// Begin causes a fault and records it. heal ends it, and returns once its nodes are whole. A fault
+// that cannot be caused is undone at once, and not recorded: it excuses nothing. All errors are
+// also noted for the check "felt".
 func (w *World) Begin(s Step) (heal func() error, err error) {
 	if len(s.Nodes)+len(s.Pairs)+len(s.Processes) == 0 {
 		for i := range w.Nodes {
@@ -122,7 +124,8 @@ func (w *World) Begin(s Step) (heal func() error, err error) {
 	}, nil
 }
 
-// mend undoes a step, and waits until its nodes have their replicas again. Until then they may refuse writes.
+// mend undoes a step, and waits until its nodes have their replicas again. Until then they may
+// refuse writes.
 func (w *World) mend(s Step, undo func() error) (err error) {
 	if undo != nil {
 		err = undo()
@@ -133,8 +136,8 @@ func (w *World) mend(s Step, undo func() error) (err error) {
 	return err
 }
 
-// record adds a record for each target of a step. The fault was surely in place from the Deadline of its Fault record until the Began of
-// its Healed record.
+// record adds a record for each target of a step. The fault was surely in place from the Deadline
+// of its Fault record until the Began of its Healed record.
 func (w *World) record(s Step, rec redlocktest.Record) {
 	add := func(client, node string) {
 		rec.Text, rec.Client, rec.Node = s.Name, client, node

@@ -68,7 +68,8 @@ func TestAStepThatTakesLongerThanPlannedDelaysOthers(t *testing.T) {
 	})
 }
 
-// A fault kills clients and starts successors. A client that had ended by itself before must still be reported.
+// A fault kills clients and starts successors. A client that had ended by itself before must still
+// be reported.
 func TestAProcessThatEndsByItselfIsNotMaskedByAKill(t *testing.T) {
 	w := serverless(t)
 	p := w.Spawn("c0", func(run int) *exec.Cmd {

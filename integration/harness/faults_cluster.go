@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ClusterFaults are the faults of a [Cluster]. Each hits the shard of one vote, unless its scope is a majority: then it hits all.
+// ClusterFaults are the faults of a [Cluster]. Each hits the shard of one vote, unless its scope is
+// a majority: then it hits all.
 var ClusterFaults = []*Fault{
 	lasting("master killed", func(s *shard) func() {
 		s.master.Kill()
@@ -123,7 +124,8 @@ func (s *shard) failOver(mode servers.FailoverMode) {
 
 // takeOverUnseen promotes the replica, and no other member learns of it.
 func (s *shard) takeOverUnseen() (heal func()) {
-	// Other masters may take it for failed until two node timeouts after it was flagged. Full coverage would stop them, too.
+	// Other masters may take it for failed until two node timeouts after it was flagged. Full
+	// coverage would stop them, too.
 	s.configure("cluster-require-full-coverage", "no", s.cluster.All()...)
 	rejoin := s.cutOffUnaware(s.replica)
 	s.replica.Failover(servers.Takeover)
@@ -134,7 +136,8 @@ func (s *shard) takeOverUnseen() (heal func()) {
 	}
 }
 
-// cutOffUnaware cuts a member off from the bus, and keeps it from noticing: it serves clients until rejoin.
+// cutOffUnaware cuts a member off from the bus, and keeps it from noticing: it serves clients until
+// rejoin.
 func (s *shard) cutOffUnaware(m *servers.Member) (rejoin func()) {
 	s.configure("cluster-node-timeout", time.Hour.Milliseconds(), m)
 	m.CutOff()
@@ -157,7 +160,8 @@ func (s *shard) move(move func(slot int, to *servers.Member)) (back func()) {
 	return func() { move(s.slot.Number, s.master) }
 }
 
-// migrate moves some keys, but not the slot. A migration that no client sees is a known limit, so one of its own must see it.
+// migrate moves some keys, but not the slot. A migration that no client sees is a known limit, so
+// one of its own must see it.
 func (s *shard) migrate(moves func(key string) bool) (abandon func()) {
 	witness := s.Open(fmt.Sprint("witness-", s.History.Now()), s.URLs)
 	defer witness.Close()

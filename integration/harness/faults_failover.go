@@ -9,13 +9,15 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 )
 
-// downAfter is how long a master that may be alive is out of its replicas' reach before one is promoted.
+// downAfter is how long a master that may be alive is out of its replicas' reach before one is
+// promoted.
 const downAfter = 2 * time.Second
 
 // fate is what happens to the old master in a failover.
 type fate struct {
 	strike func(old *servers.Server) // before the promotion
-	// wake is called when the step is over. The old master then still believes that it is the master.
+	// wake is called when the step is over. The old master then still believes that it is the
+	// master.
 	wake func(old *servers.Server)
 }
 

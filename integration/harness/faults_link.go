@@ -31,7 +31,8 @@ func switched(set func(l link, on bool)) Injector {
 // cut makes the network lose everything, in both directions.
 var cut = switched(link.BlackHole)
 
-// slowBytes lets only some hundred bytes a second through, so that one of our requests takes seconds.
+// slowBytes lets only some hundred bytes a second through, so that one of our requests takes
+// seconds.
 func slowBytes(l link, on bool) {
 	if on {
 		l.Trickle(300)
@@ -48,8 +49,9 @@ func refuse(w *World, s Step) (func() error, error) {
 	return func() error { return turn(false) }, turn(true)
 }
 
-// pulses calls f repeatedly, after random pauses, until the returned function stops it; that function calls last at the
-// end. pulses returns an error if the first call of f fails: then the fault could not even begin.
+// pulses calls f repeatedly, after random pauses, until the returned function stops it; that
+// function calls last at the end. pulses returns an error if the first call of f fails: then the
+// fault could not even begin.
 func pulses(s Step, low, high time.Duration, f func(i int, rng *rand.Rand) error, last func() error) (func() error, error) {
 	rng := rand.New(rand.NewPCG(s.Chance, 1))
 	if err := f(0, rng); err != nil {
@@ -100,7 +102,8 @@ func resets(w *World, s Step) (func() error, error) {
 		func() error { return w.onLinks(s, func(l link) { l.DropReplies(0) }) })
 }
 
-// latency delays replies by 10 to 300 ms and keeps changing that delay. Each reply gets up to another 100 ms at random.
+// latency delays replies by 10 to 300 ms and keeps changing that delay. Each reply gets up to
+// another 100 ms at random.
 func latency(w *World, s Step) (func() error, error) {
 	set := func(delay, jitter time.Duration) error {
 		return w.onLinks(s, func(l link) {

@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 )
 
-// What an operator does, or a machine, without a second thought. Only those with an Effect may make a call fail.
+// What an operator does, or a machine, without a second thought. Only those with an Effect may make
+// a call fail.
 var (
 	Backup      = &Fault{Name: "redis-cli --rdb", Inject: backUp}
 	Snapshot    = &Fault{Name: "BGSAVE", Inject: command("BGSAVE", "SCHEDULE")}
@@ -23,10 +24,12 @@ var (
 	KillClients = &Fault{Name: "CLIENT KILL", Inject: command("CLIENT", "KILL", "USER", account)}
 	ListKeys    = &Fault{Name: "KEYS", Inject: listKeys}
 
-	// RotatePassword needs [Everyday]. A server that restarts afterwards has the first password again.
+	// RotatePassword needs [Everyday]. A server that restarts afterwards has the first password
+	// again.
 	RotatePassword = &Fault{Name: "password rotated", Inject: rotatePassword}
 
-	// RestartReplica restarts the only replica of a [Group], so its master refuses writes meanwhile.
+	// RestartReplica restarts the only replica of a [Group], so its master refuses writes
+	// meanwhile.
 	RestartReplica = &Fault{Name: "replica restarted", Effect: takesNode, Needs: hasReplicas, Inject: restartReplica}
 	// RestartClusterReplica restarts a replica whose master does not depend on it.
 	RestartClusterReplica = &Fault{Name: "cluster replica restarted", Needs: isSlot, Inject: restartClusterReplica}
@@ -48,7 +51,8 @@ func Stall(d time.Duration) *Fault {
 	}}
 }
 
-// SetClockBack returns a fault that sets the clocks of masters and their replicas back by d, for good.
+// SetClockBack returns a fault that sets the clocks of masters and their replicas back by d, for
+// good.
 func SetClockBack(d time.Duration) *Fault {
 	return &Fault{Name: fmt.Sprint("clock set back by ", d), Inject: func(w *World, s Step) (func() error, error) {
 		var all []*servers.Server
@@ -112,7 +116,8 @@ func listKeys(w *World, s Step) (func() error, error) {
 	})
 }
 
-// rotatePassword adds a password, waits until the clients have it, and removes the old one. Then it makes all of them log in again.
+// rotatePassword adds a password, waits until the clients have it, and removes the old one. Then it
+// makes all of them log in again.
 func rotatePassword(w *World, s Step) (func() error, error) {
 	d := w.everyday
 	setUser := func(rule string) (err error) {

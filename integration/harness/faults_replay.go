@@ -14,9 +14,9 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 )
 
-// A network may deliver a request twice, or long after it was sent. This fault records requests by MONITOR and sends
-// each of them again over its own connection. A random delay decides when: at once, or long after the request's lock is
-// gone.
+// A network may deliver a request twice, or long after it was sent. This fault records requests by
+// MONITOR and sends each of them again over its own connection. A random delay decides when: at
+// once, or long after the request's lock is gone.
 
 const (
 	listening  = 300 * time.Millisecond // how long to record after the first request
@@ -40,8 +40,8 @@ func replay(w *World, s Step) (func() error, error) {
 		late := []time.Duration{0, 100 * time.Millisecond, 700 * time.Millisecond, 2 * time.Second}[rng.IntN(4)]
 		time.Sleep(late)
 		for _, r := range requests {
-			// The script decides how to answer a repeated request, so an error reply is fine. Any other error means
-			// that we could not ask.
+			// The script decides how to answer a repeated request, so an error reply is fine. Any
+			// other error means that we could not ask.
 			var refused interface{ RedisError() }
 			if err := do(server, r...); err != nil && !errors.As(err, &refused) {
 				return err
@@ -52,7 +52,8 @@ func replay(w *World, s Step) (func() error, error) {
 	})
 }
 
-// overhear returns the script calls that a server gets for a while. It returns none if none came for long.
+// overhear returns the script calls that a server gets for a while. It returns none if none came
+// for long.
 func overhear(server *servers.Server) (requests [][]any, err error) {
 	conn, err := net.DialTimeout("tcp", server.Addr(), commandTimeout)
 	if err != nil {
@@ -88,8 +89,8 @@ var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 //
 //	+1700000000.123456 [0 127.0.0.1:4711] "evalsha" "..." "..."
 //
-// MONITOR also shows the commands that scripts run, with lua in place of the address. No client sent these, so heard
-// skips them.
+// MONITOR also shows the commands that scripts run, with lua in place of the address. No client
+// sent these, so heard skips them.
 func heard(line string) (words []any) {
 	head, rest, ok := strings.Cut(line, "] ")
 	if !ok || strings.HasSuffix(head, "lua") {

@@ -62,7 +62,8 @@ func restartSaved(_ *World, s Step) (func() error, error) {
 	})
 }
 
-// oldSnapshot saves a server's data when the step begins, and restarts the server with that data when it ends.
+// oldSnapshot saves a server's data when the step begins, and restarts the server with that data
+// when it ends.
 func oldSnapshot(_ *World, s Step) (func() error, error) {
 	err := s.onServers(func(server *servers.Server) error { return do(server, "SAVE") })
 	return func() error { return s.onServers(done((*servers.Server).RestartKeeping)) }, err

@@ -20,8 +20,8 @@ import (
 // groupPatience bounds each change of a group's roles.
 const groupPatience = 2 * time.Minute
 
-// Group is a replicated node: a master and its replicas behind one endpoint, as a managed service offers them. New connections lead to
-// the current master; open ones stay where they are.
+// Group is a replicated node: a master and its replicas behind one endpoint, as a managed service
+// offers them. New connections lead to the current master; open ones stay where they are.
 type Group struct {
 	Members []*servers.Server // this group is set at the start, then read-only
 	Name    string            // by which Sentinels know it
@@ -40,7 +40,8 @@ type term struct {
 	master *servers.Server
 }
 
-// StartGroup starts a group, and returns once it is whole. maxLag is its min-replicas-max-lag. It ends with the test.
+// StartGroup starts a group, and returns once it is whole. maxLag is its min-replicas-max-lag. It
+// ends with the test.
 func StartGroup(t testing.TB, replicas int, maxLag time.Duration, opts ...servers.Option) *Group {
 	t.Helper()
 	set := servers.Start(t, 1+replicas, slices.Concat([]servers.Option{servers.WithPeers(&servers.PeerNetwork{}),
@@ -61,7 +62,8 @@ func (g *Group) Server() *servers.Server { return g.masterAt(time.Now()) }
 // Replicas returns all other members.
 func (g *Group) Replicas() []*servers.Server { return g.except(g.Server()) }
 
-// Replace returns once a replica has taken the place of old, which is not told. Sentinels do that by themselves if they miss it.
+// Replace returns once a replica has taken the place of old, which is not told. Sentinels do that
+// by themselves if they miss it.
 func (g *Group) Replace(old *servers.Server) error {
 	if g.sentinels != nil {
 		return Poll(groupPatience, func() error {
@@ -75,7 +77,8 @@ func (g *Group) Replace(old *servers.Server) error {
 	return errors.Join(g.promote(next), follow(next, g.except(old, next)))
 }
 
-// AwaitWhole waits until the master counts all other members as good replicas. Without Sentinels it first makes them follow it.
+// AwaitWhole waits until the master counts all other members as good replicas. Without Sentinels it
+// first makes them follow it.
 func (g *Group) AwaitWhole() error {
 	if g.sentinels != nil {
 		return Poll(groupPatience, func() error { return errors.Join(g.whole(), g.sentinels.know(g)) })
@@ -88,7 +91,8 @@ func (g *Group) AwaitWhole() error {
 
 func (g *Group) whole() error {
 	info, err := g.Server().Replication()
-	// A negative lag, after the clock was set back, would let an old master go on for that much longer.
+	// A negative lag, after the clock was set back, would let an old master go on for that much
+	// longer.
 	if info["min_slaves_good_slaves"] != strconv.Itoa(len(g.Members)-1) || strings.Contains(fmt.Sprint(info), "lag=-") {
 		return fmt.Errorf("%s lacks a replica: %v, %v", g.Server().Addr(), info, err)
 	}
@@ -130,7 +134,8 @@ func (g *Group) masterAt(when time.Time) *servers.Server {
 	return g.terms[0].master
 }
 
-// client returns a client whose DNS cache is out of date by lag. One without a lag asks the Sentinels, if there are any.
+// client returns a client whose DNS cache is out of date by lag. One without a lag asks the
+// Sentinels, if there are any.
 func (g *Group) client(lag time.Duration) *redis.Client {
 	if g.sentinels != nil && lag == 0 {
 		return redis.NewFailoverClient(g.FailoverOptions())

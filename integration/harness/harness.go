@@ -1,11 +1,14 @@
-// Package harness tests the library on real servers while things break. A run has four parts, which can be combined freely:
+// Package harness tests the library on real servers while things break. A run has four parts, which
+// can be combined freely:
 //
 //   - A [Topology] starts the servers.
-//   - A [Schedule] injects faults. Each [Fault] says what it needs, what it may cost and how it heals.
+//   - A [Schedule] injects faults. Each [Fault] says what it needs, what it may cost and how it
+//     heals.
 //   - A [Workload] uses locks meanwhile, and records a history.
 //   - The checks of package judge read that history afterwards.
 //
-// The combinations that we run are in integration/suites/presets, and docs/internals/verification.md describes them.
+// The combinations that we run are in integration/suites/presets, and
+// docs/internals/verification.md describes them.
 package harness
 
 import (
@@ -29,25 +32,30 @@ type Schedule interface {
 // Workload is the clients of a run.
 type Workload interface {
 	Start(w *World)
-	// Ready returns nil if every client has been served since that time, on the history's clock. It does not block.
+	// Ready returns nil if every client has been served since that time, on the history's clock. It
+	// does not block.
 	Ready(since time.Duration) error
-	// Stop ends the workload's goroutines. The harness then ends the processes and clients that are left.
+	// Stop ends the workload's goroutines. The harness then ends the processes and clients that are
+	// left.
 	Stop()
 }
 
-// Main prepares a test binary for runs. Call it first in TestMain: [Locks] starts the binary again for each client.
+// Main prepares a test binary for runs. Call it first in TestMain: [Locks] starts the binary again
+// for each client.
 func Main() {
 	logging.Disable() // unreachable servers are expected here
 	worker.Main()
 }
 
-// Run plays the faults on the topology under the workload, and fails the test for each check that finds a violation.
+// Run plays the faults on the topology under the workload, and fails the test for each check that
+// finds a violation.
 func Run(t testing.TB, topology Topology, faults Schedule, workload Workload, checks []judge.Check, opts ...Option) *judge.Summary {
 	t.Helper()
 	return Judge(t, Record(t, topology, faults, workload, opts...), checks)
 }
 
-// Record is the first half of Run: it returns what happened, without a verdict. The servers run until the test ends.
+// Record is the first half of Run: it returns what happened, without a verdict. The servers run
+// until the test ends.
 func Record(t testing.TB, topology Topology, faults Schedule, workload Workload, opts ...Option) *judge.Evidence {
 	t.Helper()
 	w := NewWorld(t, topology, opts...)

@@ -22,11 +22,13 @@ const (
 	keysEvery  = 500 * time.Millisecond
 	lookingFor = 300 * time.Millisecond // how long reading a node's keys may take; it may be frozen
 
-	// othersPrefix begins the keys on the nodes that are not the workload's, and that no check looks at.
+	// othersPrefix begins the keys on the nodes that are not the workload's, and that no check
+	// looks at.
 	othersPrefix = "_"
 )
 
-// watchKeys records the keys on the nodes until ctx ends, for the check "tidy". With a short TTL all expire before they could be too late.
+// watchKeys records the keys on the nodes until ctx ends, for the check "tidy". With a short TTL
+// all expire before they could be too late.
 func (w *World) watchKeys(ctx context.Context) {
 	if w.TTL <= w.nodeTimeout()+judge.UndoAfter {
 		return
@@ -48,7 +50,8 @@ func (w *World) watchKeys(ctx context.Context) {
 	}
 }
 
-// recordLeftovers waits for the nodes to be empty, and records the keys that stay. Those of killed clients expire by their TTL.
+// recordLeftovers waits for the nodes to be empty, and records the keys that stay. Those of killed
+// clients expire by their TTL.
 func (w *World) recordLeftovers() {
 	end := time.Now().Add(max(w.nodeTimeout()+judge.UndoAfter, w.TTL+time.Second))
 	for i, n := range w.Nodes {
@@ -72,7 +75,8 @@ func (w *World) recordLeftovers() {
 	}
 }
 
-// keysOn returns a node's keys, except the library's own: its hash stays, and its queues expire. A read lock counts once for each reader.
+// keysOn returns a node's keys, except the library's own: its hash stays, and its queues expire. A
+// read lock counts once for each reader.
 func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, err error) {
 	server := w.Nodes[node].Server()
 	if server == nil {

@@ -19,15 +19,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Locks is a workload of processes that contend for resources, and write to a fenced store. See package worker.
+// Locks is a workload of processes that contend for resources, and write to a fenced store. See
+// package worker.
 type Locks struct {
 	Library   worker.Library // "": ours
 	Clients   int            // processes
 	Workers   int            // goroutines in each
 	Resources int
-	// Held, if positive, makes each client a service that keeps so many locks; see [worker.Assignment].
+	// Held, if positive, makes each client a service that keeps so many locks; see
+	// [worker.Assignment].
 	Held int
-	// URLs is the clients' first list of nodes; nil: all of the site's, through proxies of their own.
+	// URLs is the clients' first list of nodes; nil: all of the site's, through proxies of their
+	// own.
 	URLs []string
 
 	world     *World // this group is set by Start

@@ -8,8 +8,9 @@ import (
 	"github.com/redlock/redlock/integration/harness/judge"
 )
 
-// Random is a nemesis: faults of the [World.Catalogue] that overlap, drawn from the world's seed. It never takes more nodes from a client at
-// once than docs/safety.md allows, except by faults that are meant to take a majority.
+// Random is a nemesis: faults of the [World.Catalogue] that overlap, drawn from the world's seed.
+// It never takes more nodes from a client at once than docs/safety.md allows, except by faults that
+// are meant to take a majority.
 type Random struct {
 	Duration time.Duration // all is healed by then
 	// Pace is the average time between two faults; they come slower if the promise requires it.
@@ -36,8 +37,9 @@ func (r Random) Play(ctx context.Context, w *World) {
 	Sleep(ctx, w.Recovery())
 }
 
-// carryOut returns when everything is healed again. If a step takes longer than planned, a later one may have to wait for it, because the
-// promise does not allow both at once. All steps after that one wait, too, and those that no longer fit are left out.
+// carryOut returns when everything is healed again. If a step takes longer than planned, a later
+// one may have to wait for it, because the promise does not allow both at once. All steps after
+// that one wait, too, and those that no longer fit are left out.
 func (r Random) carryOut(ctx context.Context, w *World, plan []Step) {
 	n := &nemesis{began: time.Now(), promise: promise{world: w}}
 	// There is a goroutine for each step under way; each ends with its step or with ctx.

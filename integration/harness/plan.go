@@ -18,8 +18,8 @@ type planner struct {
 	rng    *rand.Rand
 }
 
-// Plan returns the steps that Play takes in this world. The same seed and the same kind of world give the same plan. It returns an error
-// if a fault in Only is unknown, or impossible there.
+// Plan returns the steps that Play takes in this world. The same seed and the same kind of world
+// give the same plan. It returns an error if a fault in Only is unknown, or impossible there.
 func (r Random) Plan(w *World) (plan []Step, err error) {
 	p := &planner{promise: promise{world: w}, Random: r, rng: rand.New(rand.NewPCG(w.Seed, 0))}
 	if p.faults, err = r.choose(w); err != nil {
@@ -71,8 +71,8 @@ func (p *planner) next(now time.Duration) (Step, bool) {
 				p.bag = slices.Delete(p.bag, i, i+1)
 				return s, true
 			}
-			// A fault that needs all nodes well would wait forever behind faults that need only one. So once the first
-			// fault in the bag has waited for long, the others wait for it.
+			// A fault that needs all nodes well would wait forever behind faults that need only
+			// one. So once the first fault in the bag has waited for long, the others wait for it.
 			if i == 0 && tries > 20 {
 				break
 			}
@@ -121,7 +121,8 @@ func (p *planner) draw(k *Fault, now time.Duration) Step {
 	return s
 }
 
-// some returns k random numbers below n for which will returns true, or all of them if there are fewer.
+// some returns k random numbers below n for which will returns true, or all of them if there are
+// fewer.
 func (p *planner) some(k, n int, will func(int) bool) []int {
 	var all []int
 	for i := range n {

@@ -19,7 +19,8 @@ import (
 // stopPatience is how long a client process may take to give everything back.
 const stopPatience = time.Minute
 
-// Process is a client: a process and, after each kill, its successor. Calls of its methods do not overlap, except those of Pid and Log.
+// Process is a client: a process and, after each kill, its successor. Calls of its methods do not
+// overlap, except those of Pid and Log.
 type Process struct {
 	Name string // this group is set by Spawn, then read-only
 
@@ -40,8 +41,8 @@ type incarnation struct {
 	crashed bool // nobody had asked it to end like that
 }
 
-// Spawn starts a client process, and adds it to Processes. command is called again for each successor. The kernel ends the process when
-// this one ends, for whatever reason.
+// Spawn starts a client process, and adds it to Processes. command is called again for each
+// successor. The kernel ends the process when this one ends, for whatever reason.
 func (w *World) Spawn(name string, command func(run int) *exec.Cmd) *Process {
 	p := &Process{Name: name, world: w, command: command}
 	if err := p.Start(); err != nil {
@@ -116,7 +117,8 @@ func (p *Process) Kill() error {
 	return nil
 }
 
-// Stop ends the process as a deploy does, if it still runs. Any end but exit code 0 counts as a crash.
+// Stop ends the process as a deploy does, if it still runs. Any end but exit code 0 counts as a
+// crash.
 func (p *Process) Stop() error {
 	_ = p.signal(syscall.SIGCONT)
 	_ = p.signal(syscall.SIGTERM)
@@ -139,7 +141,8 @@ func (p *Process) signal(sig syscall.Signal) error {
 	return nil
 }
 
-// noteEnd remembers a process that has ended without being asked to, whatever happens to its successors.
+// noteEnd remembers a process that has ended without being asked to, whatever happens to its
+// successors.
 func (p *Process) noteEnd(in *incarnation, run int) {
 	in.ended = p.world.History.Now()
 	state, cause := in.cmd.ProcessState, syscall.SIGTERM

@@ -28,7 +28,8 @@ func (p *promise) add(s Step) {
 	}
 }
 
-// wipes returns what a kind of fault deletes from a server that keeps running: "data", "scripts", or "" for neither.
+// wipes returns what a kind of fault deletes from a server that keeps running: "data", "scripts",
+// or "" for neither.
 func wipes(kind string) string {
 	switch kind {
 	case "flushall", "flush-majority":
@@ -39,15 +40,15 @@ func wipes(kind string) string {
 	return ""
 }
 
-// wipeWindow returns how long wipes count together: if all servers are wiped within this time, they may look as if they
-// had never been used. It is ten seconds, but at least a guard, plus the time that a command may
-// take.
+// wipeWindow returns how long wipes count together: if all servers are wiped within this time, they
+// may look as if they had never been used. It is ten seconds, but at least a guard, plus the time
+// that a command may take.
 func (p *promise) wipeWindow() time.Duration {
 	return max(10*time.Second, p.world.Recovery()) + commandTimeout
 }
 
-// unused returns whether, with s, all servers would look as if they had never been used: their data and their scripts
-// gone. Then nothing is left that tells a loss from a first use.
+// unused returns whether, with s, all servers would look as if they had never been used: their data
+// and their scripts gone. Then nothing is left that tells a loss from a first use.
 func (p *promise) unused(s Step) bool {
 	gone := map[string]map[int]bool{"data": {}, "scripts": {}}
 	for _, o := range append(p.wipes[:len(p.wipes):len(p.wipes)], s) {
@@ -61,7 +62,8 @@ func (p *promise) unused(s Step) bool {
 	return wipes(s.Name) != "" && all > 0 && len(gone["data"]) == all && len(gone["scripts"]) == all
 }
 
-// allowed returns whether a step may begin now, beside all steps that are under way or not recovered from.
+// allowed returns whether a step may begin now, beside all steps that are under way or not
+// recovered from.
 func (p *promise) allowed(s Step) bool {
 	for _, o := range p.live {
 		// 1. One fault at a time to each server, link and process.
@@ -81,7 +83,8 @@ func (p *promise) allowed(s Step) bool {
 	return s.Effect.Has(judge.TakesMajority) || !s.Effect.Has(judge.TakesNode) || p.away(s) <= p.minority()
 }
 
-// minority returns how many nodes may be away at once. The only node of a site must have faults, too.
+// minority returns how many nodes may be away at once. The only node of a site must have faults,
+// too.
 func (p *promise) minority() int { return max(1, (len(p.world.Nodes)-1)/2) }
 
 // away returns the largest number of nodes that any client would be without.

@@ -11,8 +11,9 @@ import (
 
 const pulseEvery = 20 * time.Millisecond
 
-// takePulse records until ctx ends when the master of a node is slow to answer PING, for whatever reason: a fork, KEYS or a busy machine. Slow
-// is half a node timeout, because a request may have arrived before the PING, and may need a second round trip.
+// takePulse records until ctx ends when the master of a node is slow to answer PING, for whatever
+// reason: a fork, KEYS or a busy machine. Slow is half a node timeout, because a request may have
+// arrived before the PING, and may need a second round trip.
 func (w *World) takePulse(ctx context.Context, node int) {
 	server := w.Nodes[node].Server()
 	for last := w.History.Now(); Sleep(ctx, pulseEvery); {

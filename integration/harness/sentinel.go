@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Sentinel is nodes of a master and two replicas each. Three Sentinels watch them all, with a quorum of two.
+// Sentinel is nodes of a master and two replicas each. Three Sentinels watch them all, with a
+// quorum of two.
 type Sentinel struct {
 	Timing
 	Nodes     int
@@ -49,7 +50,8 @@ func (s Sentinel) Start(t testing.TB) *Site {
 	return site
 }
 
-// sentinelFaults leaves out the faults that make a master seem dead: Sentinels would turn them into the failovers that are among these.
+// sentinelFaults leaves out the faults that make a master seem dead: Sentinels would turn them into
+// the failovers that are among these.
 func sentinelFaults() (faults []*Fault) {
 	for _, name := range []string{"flushall", "script-flush", "client-kill", "out-of-memory", "failover-killed", "failover-frozen", "failover-cut-off"} {
 		faults = append(faults, Find(name))
@@ -66,7 +68,8 @@ type Sentinels struct {
 // Sentinels returns those that watch the group, or nil.
 func (g *Group) Sentinels() *Sentinels { return g.sentinels }
 
-// FailoverOptions returns the options of a client that asks the Sentinels. It still reaches a master that is cut off from them.
+// FailoverOptions returns the options of a client that asks the Sentinels. It still reaches a
+// master that is cut off from them.
 func (g *Group) FailoverOptions() *redis.FailoverOptions {
 	all := slices.Concat(g.Members, g.sentinels.All())
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -125,7 +128,8 @@ func (s *Sentinels) master(ctx context.Context, g *Group) *servers.Server {
 	return atPeerAddr(g.Members, named[0])
 }
 
-// know returns nil if every Sentinel knows the others and all replicas, and finds the master healthy.
+// know returns nil if every Sentinel knows the others and all replicas, and finds the master
+// healthy.
 func (s *Sentinels) know(g *Group) error {
 	for _, c := range s.Commands {
 		m, err := c.Master(context.Background(), g.Name).Result()

@@ -40,7 +40,8 @@ func (s *Site) Start(testing.TB) *Site { return s }
 
 // Node is what casts one vote.
 type Node interface {
-	// Server returns the present master, or nil if there is none. Several goroutines call it, also during faults.
+	// Server returns the present master, or nil if there is none. Several goroutines call it, also
+	// during faults.
 	Server() *servers.Server
 	// AwaitWhole returns once the master has its replicas.
 	AwaitWhole() error
@@ -57,7 +58,8 @@ type Standalone struct {
 
 	Provider servers.Provider // "": the first that is available
 	Clocks   bool             // each server has a clock of its own, unless it is a container
-	// Disks means that the first nodes, a majority, keep an append-only file, and the others their last snapshot.
+	// Disks means that the first nodes, a majority, keep an append-only file, and the others their
+	// last snapshot.
 	Disks   bool
 	Fresh   bool // see Site
 	Options []servers.Option
@@ -73,8 +75,9 @@ func Containers(t Timing) Standalone {
 	return s
 }
 
-// Replicated is Plain, with replicas for three of the nodes. It raises the failover time to 3 s, the least that the library supports with
-// replicas. They acknowledge once a second, so a shorter lag would stop healthy masters.
+// Replicated is Plain, with replicas for three of the nodes. It raises the failover time to 3 s,
+// the least that the library supports with replicas. They acknowledge once a second, so a shorter
+// lag would stop healthy masters.
 func Replicated(t Timing) Standalone {
 	s := Plain(t)
 	s.Replicated, s.MaxLag, s.Failover = 3, 2*time.Second, max(t.Failover, 3*time.Second)

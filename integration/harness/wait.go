@@ -50,7 +50,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 
 var errAborted = errors.New("the test was aborted")
 
-// concurrently calls f for 0 to n-1, all at once, and joins the errors. A call that ends by Fatal or Skip returns errAborted.
+// concurrently calls f for 0 to n-1, all at once, and joins the errors. A call that ends by Fatal
+// or Skip returns errAborted.
 func concurrently(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var calls sync.WaitGroup

@@ -57,11 +57,13 @@ func WithOutput(dir string) Option { return func(w *World) { w.Dir = dir } }
 // WithSeed decides the random choices of faults and workloads. The default is 1.
 func WithSeed(seed uint64) Option { return func(w *World) { w.Seed = seed } }
 
-// WithSlack sets how late a loss may be reported, beyond the delay that its process has measured. The default is 20 ms, the resolution of
-// that measurement. Under -short it is 250 ms: a busy machine can delay one thread of a process and not the one that measures.
+// WithSlack sets how late a loss may be reported, beyond the delay that its process has measured.
+// The default is 20 ms, the resolution of that measurement. Under -short it is 250 ms: a busy
+// machine can delay one thread of a process and not the one that measures.
 func WithSlack(d time.Duration) Option { return func(w *World) { w.notes.Slack = d } }
 
-// NewWorld starts a topology, without clients. Only tests of single faults need it: Run makes its own.
+// NewWorld starts a topology, without clients. Only tests of single faults need it: Run makes its
+// own.
 func NewWorld(t testing.TB, topology Topology, opts ...Option) *World {
 	t.Helper()
 	w := &World{T: t, Seed: 1, Dir: t.TempDir(), notes: judge.Notes{Slack: 20 * time.Millisecond, Effects: map[string]judge.Effect{}}}
@@ -85,7 +87,8 @@ func NewWorld(t testing.TB, topology Topology, opts ...Option) *World {
 	return w
 }
 
-// Connect returns the URLs for one client. If each node has a plain address, they lead through proxies that are this client's alone.
+// Connect returns the URLs for one client. If each node has a plain address, they lead through
+// proxies that are this client's alone.
 func (w *World) Connect(client string) (urls []string) {
 	if slices.ContainsFunc(w.URLs, func(u string) bool { return !strings.HasPrefix(u, "redis://") }) {
 		return w.URLs
@@ -99,7 +102,8 @@ func (w *World) Connect(client string) (urls []string) {
 	return urls
 }
 
-// Await polls until done returns nil. It aborts the test after a time that no busy machine explains.
+// Await polls until done returns nil. It aborts the test after a time that no busy machine
+// explains.
 func (w *World) Await(what string, done func() error) {
 	w.T.Helper()
 	limit := 2*w.Recovery() + time.Minute
@@ -118,7 +122,8 @@ func (w *World) AwaitCalm() {
 	w.Await("the workload is served", func() error { return w.Workload.Ready(since) })
 }
 
-// Final notes a counter of the workload's store, once nobody writes any more. It must be the value of the last write.
+// Final notes a counter of the workload's store, once nobody writes any more. It must be the value
+// of the last write.
 func (w *World) Final(resource string, value int64) {
 	w.note(func(n *judge.Notes) {
 		if n.Finals == nil {

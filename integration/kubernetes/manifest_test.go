@@ -1,5 +1,5 @@
-// Package kubernetes checks docs/deploy/kubernetes.yaml and the manifests of docs/recipes.md with Kubernetes' own types. It is a module of its
-// own, to keep these out of all others.
+// Package kubernetes checks docs/deploy/kubernetes.yaml and the manifests of docs/recipes.md with
+// Kubernetes' own types. It is a module of its own, to keep these out of all others.
 package kubernetes
 
 import (
@@ -36,7 +36,8 @@ func decode(text string) (m manifest, _ error) {
 	return m, nil
 }
 
-// decodeStrictly refuses unknown and duplicate fields, and heeds case, as the API server does with strict field validation.
+// decodeStrictly refuses unknown and duplicate fields, and heeds case, as the API server does with
+// strict field validation.
 func decodeStrictly(document string, object any) error {
 	data, err := yaml.YAMLToJSONStrict([]byte(document))
 	if err != nil {

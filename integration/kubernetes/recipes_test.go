@@ -13,7 +13,8 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-// recipe decodes the manifest in the section of docs/recipes.md for a kind. Tests in integration/suites/command run its commands.
+// recipe decodes the manifest in the section of docs/recipes.md for a kind. Tests in
+// integration/suites/command run its commands.
 func recipe[T any](t *testing.T, kind string) (object T) {
 	page, err := os.ReadFile("../../docs/recipes.md")
 	require.NoError(t, err)

@@ -6,11 +6,14 @@ import (
 	"slices"
 )
 
-// A holder renews its lock while nodes restart, fail over and wait for their votes. A waiting node bridges the lock: its renewal counts if
-// more than F is left of that node's own last counted confirmation. The promise is that no rival collects a majority before the holder's
-// deadline. The rival only acquires, as clients of every release do; once it has a lock, it is this model's holder.
+// A holder renews its lock while nodes restart, fail over and wait for their votes. A waiting node
+// bridges the lock: its renewal counts if more than F is left of that node's own last counted
+// confirmation. The promise is that no rival collects a majority before the holder's deadline. The
+// rival only acquires, as clients of every release do; once it has a lock, it is this model's
+// holder.
 //
-// Each request may come at any time or never, and may reach the master or a replaced one. Transit times are left out, as in revoke.go.
+// Each request may come at any time or never, and may reach the master or a replaced one. Transit
+// times are left out, as in revoke.go.
 
 // bridgeModel is a setting, the faults that can happen in it, and the rule that is broken.
 type bridgeModel struct {

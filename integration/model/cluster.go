@@ -6,26 +6,32 @@ import (
 	"slices"
 )
 
-// The cluster model has one hash slot, the two servers that claim it, and the other masters of the cluster as witnesses. As in marker.go,
-// the promise is that a rival never gets the slot's vote while a lock that has this vote may live. With n masters, the rules are:
+// The cluster model has one hash slot, the two servers that claim it, and the other masters of the
+// cluster as witnesses. As in marker.go, the promise is that a rival never gets the slot's vote
+// while a lock that has this vote may live. With n masters, the rules are:
 //
-//  1. A server counts for F after the start of a census in which floor(n/2) witnesses named it as the slot's master.
-//  2. A server without a vote gets a nonce, and bridges renewals, only after ceil(n/2) witnesses have named it. There are n-1 witnesses,
-//     so too few are left to name its predecessor.
+//  1. A server counts for F after the start of a census in which floor(n/2) witnesses named it as
+//     the slot's master.
+//  2. A server without a vote gets a nonce, and bridges renewals, only after ceil(n/2) witnesses
+//     have named it. There are n-1 witnesses, so too few are left to name its predecessor.
 //  3. The witnesses are the masters that the server itself lists.
 //
-// It is assumed that both servers list the same witnesses, and that a witness gives up a claim only for one with a higher epoch. It may hear
-// a claim at any time or never, and neither server hears of the other. That covers elections, TAKEOVER, partitions and freezes.
-// The witnesses stay the same because a replaced master is assumed to be stopped, or to hear of its successor, before another shard fails over.
+// It is assumed that both servers list the same witnesses, and that a witness gives up a claim only
+// for one with a higher epoch. It may hear a claim at any time or never, and neither server hears
+// of the other. That covers elections, TAKEOVER, partitions and freezes. The witnesses stay the
+// same because a replaced master is assumed to be stopped, or to hear of its successor, before
+// another shard fails over.
 //
-// It is also assumed that the old master does not win the slot back by raising its epoch. That would take the epoch as part of the run,
-// which costs a vote whenever a master imports any slot. To void the marker when the server's time runs out does not help.
+// It is also assumed that the old master does not win the slot back by raising its epoch. That
+// would take the epoch as part of the run, which costs a vote whenever a master imports any slot.
+// To void the marker when the server's time runs out does not help.
 //
-// A server's own pong-recv is no evidence: a pong may have waited in a socket, gossip raises the time too, and the UPDATE that deposes the
-// server follows the pong on another link.
+// A server's own pong-recv is no evidence: a pong may have waited in a socket, gossip raises the
+// time too, and the UPDATE that deposes the server follows the pong on another link.
 //
-// Clients have no state here. Some client may have asked each witness at the last moment, and each may use the stamp of the one that wrote
-// the nonce. None need be there when a server's time runs out.
+// Clients have no state here. Some client may have asked each witness at the last moment, and each
+// may use the stamp of the one that wrote the nonce. None need be there when a server's time runs
+// out.
 
 // clusterModel is a setting, the faults that can happen in it, and the rule that is broken.
 type clusterModel struct {
@@ -49,15 +55,18 @@ const (
 	clusterWaitsAtOnce  // the wait begins before any witness has named the server
 	clusterWaitsEarly   // floor(n/2) witnesses begin the wait
 	clusterBridgesEarly // floor(n/2) witnesses let it bridge
-	// clusterWinsBack is an assumption: the old master raises its epoch, by BUMPEPOCH, an import or a collision.
+	// clusterWinsBack is an assumption: the old master raises its epoch, by BUMPEPOCH, an import or
+	// a collision.
 	clusterWinsBack
-	// clusterVoidsOnLapse is the same, but the marker is voided as soon as the server's time runs out.
+	// clusterVoidsOnLapse is the same, but the marker is voided as soon as the server's time runs
+	// out.
 	clusterVoidsOnLapse
 	clusterForgets // an assumption: a witness returns to a claim of a lower epoch
 	clusterAlone   // an assumption: there is no witness
 )
 
-// clusterClaim is a server's claim to the slot. A later constant has a higher epoch, but may be made earlier.
+// clusterClaim is a server's claim to the slot. A later constant has a higher epoch, but may be
+// made earlier.
 type clusterClaim int8
 
 const (

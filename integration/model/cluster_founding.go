@@ -1,8 +1,10 @@
 package main
 
-// A cluster with one vote and the same cluster with three are the two pools of marker_founding.go: they share only the first slot. One shard
-// can be out of reach for long, so a timeout does not let the large pool found its keyspace on the other two. A later slot gets a vote only
-// from a pool that has seen a vote with its own settings. Nonces need no such proof, so all slots wait side by side.
+// A cluster with one vote and the same cluster with three are the two pools of marker_founding.go:
+// they share only the first slot. One shard can be out of reach for long, so a timeout does not let
+// the large pool found its keyspace on the other two. A later slot gets a vote only from a pool
+// that has seen a vote with its own settings. Nonces need no such proof, so all slots wait side by
+// side.
 
 // slotProof is what a pool must have seen of its own settings before a later slot gets a vote.
 type slotProof int8

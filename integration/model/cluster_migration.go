@@ -1,17 +1,20 @@
 package main
 
-// The migration model has one hash slot whose keys move to another master one by one. If the migration is abandoned, the source serves the
-// slot again in the same run, without the keys that have moved. The promise is that of marker.go, and the rules are:
+// The migration model has one hash slot whose keys move to another master one by one. If the
+// migration is abandoned, the source serves the slot again in the same run, without the keys that
+// have moved. The promise is that of marker.go, and the rules are:
 //
-//  1. A client that sees the migration voids the marker: it repeats its compare-and-set until one succeeds.
+//  1. A client that sees the migration voids the marker: it repeats its compare-and-set until one
+//     succeeds.
 //  2. It counts no grant and no renewal of the slot, bridged or not.
 //  3. On the target the marker is one of another run.
 //
-// A client acts on its last inspection, so it may take the slot for stable for a while. In that time it may read the nonce that voided the
-// marker, stamp it and exit. The wait may therefore run during the migration, and F must cover the age of an inspection.
+// A client acts on its last inspection, so it may take the slot for stable for a while. In that
+// time it may read the nonce that voided the marker, stamp it and exit. The wait may therefore run
+// during the migration, and F must cover the age of an inspection.
 //
-// It is assumed that some client voids the marker before the migration is abandoned. A source that goes on beside the target is an old
-// master of cluster.go.
+// It is assumed that some client voids the marker before the migration is abandoned. A source that
+// goes on beside the target is an old master of cluster.go.
 
 // migrationModel is a setting, and the rule that is broken.
 type migrationModel struct {
@@ -51,7 +54,8 @@ func (migrationModel) initial() []migrationState {
 	return []migrationState{{marker: slotMarker{kind: markerSteady}}}
 }
 
-// wrong leaves out the migration itself: the source answers ASK or TRYAGAIN for a key that it lacks.
+// wrong leaves out the migration itself: the source answers ASK or TRYAGAIN for a key that it
+// lacks.
 func (migrationModel) wrong(s migrationState) string {
 	if s.lock > 0 && !s.migrating && s.marker.kind == markerSteady && s.key == 0 {
 		return "two owners: a rival gets the vote of a slot that lacks the lock's key"
@@ -103,7 +107,8 @@ func (m migrationModel) migrate(s migrationState, when migrationStep) {
 	when(true, "the migration is finished with the lock's key", func(s *migrationState) { s.key = s.lock; end(s, false) })
 }
 
-// tend takes the steps of the clients that maintain the marker. A write that was due may arrive at any later time.
+// tend takes the steps of the clients that maintain the marker. A write that was due may arrive at
+// any later time.
 func (m migrationModel) tend(s migrationState, when migrationStep) {
 	nonce := slotMarker{markerWaits, m.guard + m.failover}
 	when(s.marker.kind == markerMissing, "a nonce is written", func(s *migrationState) { s.mark(nonce) })
@@ -122,7 +127,8 @@ func (m migrationModel) tend(s migrationState, when migrationStep) {
 	})
 }
 
-// hold takes the steps of the lock. It can be taken during a migration, as a reader joins a key that is still there.
+// hold takes the steps of the lock. It can be taken during a migration, as a reader joins a key
+// that is still there.
 func (m migrationModel) hold(s migrationState, when migrationStep) {
 	confirm := func(s *migrationState) { s.lock, s.key = m.guard, m.guard }
 	if s.marker.kind == markerSteady {

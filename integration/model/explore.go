@@ -16,9 +16,10 @@ type model[S comparable] interface {
 	wrong(s S) string
 }
 
-// symmetric is a model in which some states differ only in names. canonical returns one of them for all states that renaming turns into
-// each other. If it returned different ones, explore would keep more states than needed. explore keeps only the fingerprint of this
-// state: the walk and its trace go on with the original names.
+// symmetric is a model in which some states differ only in names. canonical returns one of them for
+// all states that renaming turns into each other. If it returned different ones, explore would keep
+// more states than needed. explore keeps only the fingerprint of this state: the walk and its trace
+// go on with the original names.
 type symmetric[S comparable] interface {
 	canonical(s S) S
 }
@@ -33,9 +34,11 @@ type result struct {
 	took     time.Duration
 }
 
-// explore walks breadth first, so the first broken promise comes with a shortest trace. For each state it keeps a 64-bit fingerprint and
-// that of its predecessor, 16 bytes. A state is missed if another one has the same fingerprint. With n states this happens to about
-// n*n/2^65 of them (0.0003 of 10^8). limit bounds the number of states kept. At the first state beyond it the walk ends, incomplete.
+// explore walks breadth first, so the first broken promise comes with a shortest trace. For each
+// state it keeps a 64-bit fingerprint and that of its predecessor, 16 bytes. A state is missed if
+// another one has the same fingerprint. With n states this happens to about n*n/2^65 of them
+// (0.0003 of 10^8). limit bounds the number of states kept. At the first state beyond it the walk
+// ends, incomplete.
 func explore[S comparable](m model[S], limit int) result {
 	began := time.Now()
 	seed := maphash.MakeSeed()

@@ -4,32 +4,40 @@ import "math/bits"
 
 // fenceModel checks the fences of a few acquisitions of the same resources.
 //
-// The promise is about two acquisitions that share a resource, at least one of them for writing, if both were reported to their callers.
-// Each counted a majority, so at least one node carries both fences. On every such node the acquisition that was granted first has the
-// smaller fence. No stronger promise is true, because any key may vanish at any moment, and then two clients may both believe that they
-// own the resource. It follows:
+// The promise is about two acquisitions that share a resource, at least one of them for writing, if
+// both were reported to their callers. Each counted a majority, so at least one node carries both
+// fences. On every such node the acquisition that was granted first has the smaller fence. No
+// stronger promise is true, because any key may vanish at any moment, and then two clients may both
+// believe that they own the resource. It follows:
 //   - No two such acquisitions ever have the same fence.
 //   - All their common nodes agree on their order, and it is the order of the fences.
-//   - An acquisition has the smaller fence if it was reported before the first grant that the other one counted. It also has the smaller
-//     fence if it ended before the other one began. A store that checks fences relies on this.
+//   - An acquisition has the smaller fence if it was reported before the first grant that the other
+//     one counted. It also has the smaller fence if it ended before the other one began. A store
+//     that checks fences relies on this.
 //
-// Why it holds: let a node carry fence m of an acquisition. Then the acquisition's key stayed there from its grant until the node was
-// seen to carry m, because before the report nothing but this one grant can set the key. On a common node these two spans cannot overlap.
-// So the later grant came after the earlier acquisition had raised its stripes to its fence. The later grant therefore answered more than
-// that fence. It counts only if its answer was at most the later acquisition's own fence.
+// Why it holds: let a node carry fence m of an acquisition. Then the acquisition's key stayed there
+// from its grant until the node was seen to carry m, because before the report nothing but this one
+// grant can set the key. On a common node these two spans cannot overlap. So the later grant came
+// after the earlier acquisition had raised its stripes to its fence. The later grant therefore
+// answered more than that fence. It counts only if its answer was at most the later acquisition's
+// own fence.
 //
-// The order of the reports is not promised. A key may vanish unseen between a grant that counts and the report. Then the other
-// acquisition may be granted, reported and over before this report. The acquisition that is reported last then has the smaller fence. A
-// store that checks fences refuses its writes, which is safe.
+// The order of the reports is not promised. A key may vanish unseen between a grant that counts and
+// the report. Then the other acquisition may be granted, reported and over before this report. The
+// acquisition that is reported last then has the smaller fence. A store that checks fences refuses
+// its writes, which is safe.
 //
 // These need no step of their own:
-//   - Clients. An acquisition has its own token. It remembers nothing but its proposal, which can be any small number here.
-//   - Giving up, a lost reply, a lost raise. The acquisition takes no further step. Its requests may still arrive.
-//   - Expiry, eviction, release and undo. A grant may find any key gone, so it simply replaces the key. If a key is gone and not
-//     replaced, the raise is not confirmed, and nothing else changes. A raise that has not arrived has the same effect.
+//   - Clients. An acquisition has its own token. It remembers nothing but its proposal, which can
+//     be any small number here.
+//   - Giving up, a lost reply, a lost raise. The acquisition takes no further step. Its requests
+//     may still arrive.
+//   - Expiry, eviction, release and undo. A grant may find any key gone, so it simply replaces the
+//     key. If a key is gone and not replaced, the raise is not confirmed, and nothing else changes.
+//     A raise that has not arrived has the same effect.
 //   - A denial. It writes nothing and counts for nothing, like a request that has not arrived.
-//   - The report. It may follow as soon as K nodes carry the fence. The model takes this earliest moment; a real report can only be
-//     later.
+//   - The report. It may follow as soon as K nodes carry the fence. The model takes this earliest
+//     moment; a real report can only be later.
 type fenceModel struct {
 	nodes    int
 	wants    []uint8             // of each acquisition: its resources, one bit each
@@ -37,9 +45,11 @@ type fenceModel struct {
 	stripeOf [fenceResources]int // of each resource
 	propose  uint8               // each acquisition proposes 0 (none) up to this
 	losses   uint8               // how often nodes may lose their memory, in total
-	// clocks means that the clocks agree to within a guard: an acquisition that begins a guard later proposes more.
+	// clocks means that the clocks agree to within a guard: an acquisition that begins a guard
+	// later proposes more.
 	clocks bool
-	// blank means that a loss takes all data; otherwise the node may also keep its keys, or everything.
+	// blank means that a loss takes all data; otherwise the node may also keep its keys, or
+	// everything.
 	blank   bool
 	resends uint8     // acquisitions whose acquire may reach a node twice, one bit each
 	rule    fenceRule // the rules of the protocol that are broken
@@ -94,7 +104,8 @@ const (
 	fenceHealUnguarded    // the stripes are read without waiting for the guard
 	fenceHealOtherRun     // the swap does not compare the nonce
 	fenceHealFromUnsteady // the stripes are read on nodes that forgot, too
-	// fenceHealAlone: without a steady majority nodes are healed even if clocks differ by more than a guard.
+	// fenceHealAlone: without a steady majority nodes are healed even if clocks differ by more than
+	// a guard.
 	fenceHealAlone
 )
 
@@ -128,7 +139,8 @@ type fenceNode struct {
 	carries uint8             // acquisitions whose fence the node is known to carry
 
 	unsteady bool
-	// pending has the acquisitions not yet reported when the node forgot: they are dead when the guard is over.
+	// pending has the acquisitions not yet reported when the node forgot: they are dead when the
+	// guard is over.
 	pending uint8
 	read    uint8               // nodes whose stripes were read to heal this one
 	most    [fenceStripes]uint8 // the largest stripes read
@@ -197,7 +209,8 @@ func (at *fenceNode) has(i int) bool { return at.carries&(1<<i) != 0 }
 // reader returns whether acquisition i only reads, and so shares its resources with other readers.
 func (m *fenceModel) reader(i int) bool { return m.reads&(1<<i) != 0 }
 
-// found returns whether all keys of acquisition i are there. If firstOnly is set, it checks only the first key.
+// found returns whether all keys of acquisition i are there. If firstOnly is set, it checks only
+// the first key.
 func (m *fenceModel) found(at *fenceNode, i int, firstOnly bool) bool {
 	wants := m.wants[i]
 	if firstOnly {
@@ -211,7 +224,8 @@ func (m *fenceModel) found(at *fenceNode, i int, firstOnly bool) bool {
 	return true
 }
 
-// take sets the keys of acquisition i. A reader joins other readers. In every other case the old key is gone, and take replaces it.
+// take sets the keys of acquisition i. A reader joins other readers. In every other case the old
+// key is gone, and take replaces it.
 func (m *fenceModel) take(at *fenceNode, i int) {
 	for r := range fenceResources {
 		switch {

@@ -2,16 +2,19 @@ package main
 
 import "fmt"
 
-// The fences of a single node (N = 1). No other node can give its counters back. The servers' clocks keep the fences in order, because a
-// new run votes no sooner than a guard after the last lock of the old run. This is not enough if the counters are ahead of the clocks,
-// because some clock was once wrong. Then a fence is the counter plus one, and a replica has missed the last fences. So such counters
-// advance by the length of the wait, in the same step that writes the nonce of a new run.
+// The fences of a single node (N = 1). No other node can give its counters back. The servers'
+// clocks keep the fences in order, because a new run votes no sooner than a guard after the last
+// lock of the old run. This is not enough if the counters are ahead of the clocks, because some
+// clock was once wrong. Then a fence is the counter plus one, and a replica has missed the last
+// fences. So such counters advance by the length of the wait, in the same step that writes the
+// nonce of a new run.
 //
-// The model keeps each counter as its distance ahead of true time. So a tick takes one off it, and a counter behind every clock counts as
-// none. A lock adds a microsecond, so there is at most one lock in a tick. Old masters behave, and nodes vote, as the marker's model
-// proves.
+// The model keeps each counter as its distance ahead of true time. So a tick takes one off it, and
+// a counter behind every clock counts as none. A lock adds a microsecond, so there is at most one
+// lock in a tick. Old masters behave, and nodes vote, as the marker's model proves.
 
-// aloneRules are the parameters of a model, the faults that may happen in it, and the rules of the protocol that it breaks.
+// aloneRules are the parameters of a model, the faults that may happen in it, and the rules of the
+// protocol that it breaks.
 type aloneRules struct {
 	guard, failover int8
 	apart           int8 // a server's clock is right, or ahead by this much
@@ -20,7 +23,8 @@ type aloneRules struct {
 
 	noSkip       bool // counters never advance
 	skipWithVote bool // they advance when the node gets its vote
-	// leap means that, as in older clients, counters advance by much more than a wait, once they are half a guard ahead.
+	// leap means that, as in older clients, counters advance by much more than a wait, once they
+	// are half a guard ahead.
 	leap bool
 }
 
@@ -91,7 +95,8 @@ func (r aloneRules) begins(count, clock int8) aloneServer {
 	return at
 }
 
-// skip returns the server with its counters a wait higher, if they were a guard ahead of its clock when they were copied, a tick ago.
+// skip returns the server with its counters a wait higher, if they were a guard ahead of its clock
+// when they were copied, a tick ago.
 func (r aloneRules) skip(at aloneServer) aloneServer {
 	switch {
 	case r.leap && at.count > at.clock+r.guard/2:

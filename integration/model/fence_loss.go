@@ -5,8 +5,9 @@ import (
 	"math/bits"
 )
 
-// lose lets node n lose its memory by a restart, by a FLUSHALL, or when the old master of a failover is gone. Keys, counters or both may
-// then be old or gone, and the marker shows it. Until an old master is gone it counts as the node, because the new master has no vote.
+// lose lets node n lose its memory by a restart, by a FLUSHALL, or when the old master of a
+// failover is gone. Keys, counters or both may then be old or gone, and the marker shows it. Until
+// an old master is gone it counts as the node, because the new master has no vote.
 func (m *fenceModel) lose(s fenceState, n int, step fenceStep) {
 	if s.losses == 0 {
 		return
@@ -33,7 +34,8 @@ func (m *fenceModel) lose(s fenceState, n int, step fenceStep) {
 	step(fmt.Sprintf("n%d forgets all", n), s.with(n, at))
 }
 
-// began returns whether acquisition i has reached any node. If it has not, it may as well have been sent later.
+// began returns whether acquisition i has reached any node. If it has not, it may as well have been
+// sent later.
 func (m *fenceModel) began(s *fenceState, i int) bool {
 	for n := range m.nodes {
 		if s.node[n].left[i] < m.copies(i) {
@@ -43,8 +45,9 @@ func (m *fenceModel) began(s *fenceState, i int) bool {
 	return false
 }
 
-// survey reads the stripes of one steady node, in order to heal n. The guard is over before the first read. So every acquisition that had
-// begun before n forgot has been reported or has run out. Any time may pass between the reads.
+// survey reads the stripes of one steady node, in order to heal n. The guard is over before the
+// first read. So every acquisition that had begun before n forgot has been reported or has run out.
+// Any time may pass between the reads.
 func (m *fenceModel) survey(s fenceState, n int, step fenceStep) {
 	if m.losses == 0 || !s.node[n].unsteady && !(m.breaks(fenceHealBefore) && s.losses > 0) {
 		return
@@ -67,13 +70,15 @@ func (m *fenceModel) survey(s fenceState, n int, step fenceStep) {
 	}
 }
 
-// heal raises the stripes to the values that were read, and swaps the nonce for steady. It may come long after the survey, as long as the
-// node has not forgotten again. Without a steady majority the counters of the steady nodes have to do, and there may be no such node.
-// Then only clocks keep the order.
+// heal raises the stripes to the values that were read, and swaps the nonce for steady. It may come
+// long after the survey, as long as the node has not forgotten again. Without a steady majority the
+// counters of the steady nodes have to do, and there may be no such node. Then only clocks keep the
+// order.
 //
-// An old survey does no harm. An acquisition that was reported before it is carried by one of the nodes read: these are K, and at most
-// N-K others ever were steady without carrying it. An acquisition that is reported later does not count this node: it had no vote, and
-// its grants from before it forgot died with the guard.
+// An old survey does no harm. An acquisition that was reported before it is carried by one of the
+// nodes read: these are K, and at most N-K others ever were steady without carrying it. An
+// acquisition that is reported later does not count this node: it had no vote, and its grants from
+// before it forgot died with the guard.
 func (m *fenceModel) heal(s fenceState, n int, step fenceStep) {
 	at := s.node[n]
 	need := m.majority()
@@ -100,10 +105,11 @@ func (m *fenceModel) heal(s fenceState, n int, step fenceStep) {
 	step(fmt.Sprintf("n%d is healed", n), s.with(n, at))
 }
 
-// guard ends every acquisition that had begun before n forgot and was not reported since. If the clocks agree, every acquisition that
-// begins from now on proposes more than the fences of those that had begun by then. So no other acquisition may be under way, and guard
-// ends them, too. None would be under way for long: a request is refused after its latest second, and a younger one may as well begin
-// now.
+// guard ends every acquisition that had begun before n forgot and was not reported since. If the
+// clocks agree, every acquisition that begins from now on proposes more than the fences of those
+// that had begun by then. So no other acquisition may be under way, and guard ends them, too. None
+// would be under way for long: a request is refused after its latest second, and a younger one may
+// as well begin now.
 func (m *fenceModel) guard(s *fenceState, n int) {
 	before, highest := s.node[n].pending, uint8(0)
 	s.node[n].pending = 0

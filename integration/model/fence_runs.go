@@ -60,7 +60,8 @@ func fenceRuns() (all []run) {
 	return all
 }
 
-// aloneRun returns a run of a single node whose counters are too far ahead at the start, unless change sets them right.
+// aloneRun returns a run of a single node whose counters are too far ahead at the start, unless
+// change sets them right.
 func aloneRun(name string, convicted bool, says string, change func(*aloneRules)) run {
 	r := aloneRules{guard: 6, failover: 2, apart: 5, spoilt: aloneLeap}
 	change(&r)

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// canonical returns one state for all states that differ from s only in names: in the numbers of the nodes, and in the names of
-// acquisitions that want the same. Apart from the names the same can follow from all of them, so one is enough.
+// canonical returns one state for all states that differ from s only in names: in the numbers of
+// the nodes, and in the names of acquisitions that want the same. Apart from the names the same can
+// follow from all of them, so one is enough.
 func (m *fenceModel) canonical(s fenceState) fenceState {
 	if len(m.renamings) == 1 {
 		return m.sorted(s)
@@ -45,8 +46,8 @@ func (m *fenceModel) looks(s *fenceState, i int) uint64 {
 	return sum
 }
 
-// inOrder returns whether to names the acquisitions that want the same in the order of their looks. canonical need not try any other
-// names.
+// inOrder returns whether to names the acquisitions that want the same in the order of their looks.
+// canonical need not try any other names.
 func (m *fenceModel) inOrder(looks *[fenceTries]uint64, to *[fenceTries]int) bool {
 	for i := range m.wants {
 		for j := range m.wants {
@@ -58,7 +59,8 @@ func (m *fenceModel) inOrder(looks *[fenceTries]uint64, to *[fenceTries]int) boo
 	return true
 }
 
-// fenceRenaming gives acquisition i the name to[i], and turns the set of acquisitions x into set[x].
+// fenceRenaming gives acquisition i the name to[i], and turns the set of acquisitions x into
+// set[x].
 type fenceRenaming struct {
 	to  [fenceTries]int
 	set [1 << fenceTries]uint8
@@ -144,7 +146,8 @@ func (m *fenceModel) sorted(s fenceState) fenceState {
 	return t
 }
 
-// rank packs a node into two numbers. It leaves out which nodes were read to heal this one, because that depends on their numbers.
+// rank packs a node into two numbers. It leaves out which nodes were read to heal this one, because
+// that depends on their numbers.
 func (at *fenceNode) rank() (r [2]uint64) {
 	put := func(word int, v uint8, width int) { r[word] = r[word]<<width | uint64(v) }
 	for i := range fenceTries {

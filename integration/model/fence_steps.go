@@ -34,8 +34,9 @@ func (m *fenceModel) next(s fenceState, step fenceStep) {
 	}
 }
 
-// settle forgets details that no longer matter once an acquisition was reported, or died before it decided. These are the answers of its
-// grants, and the order of the grants that do not carry its fence. This changes no result of wrong, and leaves fewer states.
+// settle forgets details that no longer matter once an acquisition was reported, or died before it
+// decided. These are the answers of its grants, and the order of the grants that do not carry its
+// fence. This changes no result of wrong, and leaves fewer states.
 func (m *fenceModel) settle(s *fenceState) {
 	for i := range m.wants {
 		reported := m.reported(s, i)
@@ -56,7 +57,8 @@ func (m *fenceModel) settle(s *fenceState) {
 	}
 }
 
-// acquire lets one copy of the acquire of i reach node n. The keys of others have vanished by then: otherwise the node would deny it.
+// acquire lets one copy of the acquire of i reach node n. The keys of others have vanished by then:
+// otherwise the node would deny it.
 func (m *fenceModel) acquire(s fenceState, i, n int, step fenceStep) {
 	at := s.node[n]
 	if at.left[i] == 0 || at.unsteady && !m.breaks(fenceUnsteadyVotes|fenceUnsteadyWrites) {
@@ -114,7 +116,8 @@ func (m *fenceModel) grant(s fenceState, i, n int, at fenceNode, answer uint8, s
 	at.answer[i] = answer
 	at.earlier[i] = 0
 	for j := range m.wants {
-		// Once an acquisition was reported, only the nodes that carry its fence still matter: see settle.
+		// Once an acquisition was reported, only the nodes that carry its fence still matter: see
+		// settle.
 		if j != i && (at.answer[j] != 0 || m.reported(&s, j) && at.has(j)) {
 			at.earlier[i] |= 1 << j
 		}
@@ -150,7 +153,8 @@ func (m *fenceModel) store(s fenceState, i, n int, step fenceStep) {
 	step(fmt.Sprintf("n%d stores the counter of %s", n, fenceName(i)), s.with(n, at))
 }
 
-// decide fixes the fence: the K-th smallest answer among any K or more grants that the client knows so far.
+// decide fixes the fence: the K-th smallest answer among any K or more grants that the client knows
+// so far.
 func (m *fenceModel) decide(s fenceState, i int, step fenceStep) {
 	var done uint16
 	for n := range m.nodes {
@@ -180,7 +184,8 @@ func (m *fenceModel) decide(s fenceState, i int, step fenceStep) {
 	}
 }
 
-// confirm applies the raise. If our keys are there, the node raises every stripe to at least the fence, and carries it.
+// confirm applies the raise. If our keys are there, the node raises every stripe to at least the
+// fence, and carries it.
 func (m *fenceModel) confirm(s fenceState, i, n int, step fenceStep) {
 	at := s.node[n]
 	switch {
@@ -215,8 +220,9 @@ func (m *fenceModel) confirm(s fenceState, i, n int, step fenceStep) {
 	}
 }
 
-// refill sets the key of a reported lock on a node that lost it or never had it, or renews it there. It may arrive after the lock has
-// ended. It is never a vote, whether the node is steady or not.
+// refill sets the key of a reported lock on a node that lost it or never had it, or renews it
+// there. It may arrive after the lock has ended. It is never a vote, whether the node is steady or
+// not.
 func (m *fenceModel) refill(s fenceState, i, n int, step fenceStep) {
 	at := s.node[n]
 	m.take(&at, i)

@@ -27,7 +27,8 @@ type fenceFrom struct {
 
 func (m fenceFrom) initial() []fenceState { return []fenceState{m.start} }
 
-// startingWith returns a model that starts after these steps. A search would take long to find them.
+// startingWith returns a model that starts after these steps. A search would take long to find
+// them.
 func startingWith(t *testing.T, m *fenceModel, steps ...string) fenceFrom {
 	s := m.initial()[0]
 	for _, want := range steps {
@@ -175,7 +176,8 @@ func TestCountersOfTheOnlyNodeThatAreAheadSkipTheLostFences(t *testing.T) {
 	breaks(t, "fence/alone/limit/spoilt-and-lost", fell)
 }
 
-// bothReported is a fence model in which it is wrong that all acquisitions are reported and no node is unsteady.
+// bothReported is a fence model in which it is wrong that all acquisitions are reported and no node
+// is unsteady.
 type bothReported struct{ *fenceModel }
 
 func (m bothReported) wrong(s fenceState) string {
@@ -196,8 +198,8 @@ func TestAllAcquisitionsCanBeReported(t *testing.T) {
 	}
 }
 
-// TestNamesDoNotMatter renames nodes and acquisitions along random walks. The canonical form must stay the same, and so must those of the
-// states that can follow.
+// TestNamesDoNotMatter renames nodes and acquisitions along random walks. The canonical form must
+// stay the same, and so must those of the states that can follow.
 func TestNamesDoNotMatter(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, config := range []fenceModel{fenceThree, fenceReaders, fenceFive, fenceResend} {

@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// A lock that was handed over, and processes that adopt it. The promise is that only one of them ever gets it, also after that one has
-// released it. It holds because a node has the token of the string from the beginning or never: nothing that is sent sets it on a node whose
-// key is missing.
+// A lock that was handed over, and processes that adopt it. The promise is that only one of them
+// ever gets it, also after that one has released it. It holds because a node has the token of the
+// string from the beginning or never: nothing that is sent sets it on a node whose key is missing.
 //
-// A request may arrive at any time, or never. A release is repeated until the request that it takes back can no longer arrive.
+// A request may arrive at any time, or never. A release is repeated until the request that it takes
+// back can no longer arrive.
 
 // handoverRules are the parameters of a model, and the rules of the protocol that it breaks.
 type handoverRules struct {
@@ -18,11 +19,13 @@ type handoverRules struct {
 	restores uint8 // how often a node may come back with old data
 
 	refills bool // the giver sets missing keys again when it prolongs the lock
-	// oldToken means that the string has the token of the lock before, for which a renewal may be under way to each node.
+	// oldToken means that the string has the token of the lock before, for which a renewal may be
+	// under way to each node.
 	oldToken   bool
 	backSets   bool // who gives the token back does not check that it has the key
 	everywhere bool // the giver also prolongs the lock on nodes without a vote
-	// overOffers means that the giver also prolongs the lock where the key is offered to a call that waits for it.
+	// overOffers means that the giver also prolongs the lock where the key is offered to a call
+	// that waits for it.
 	overOffers bool
 }
 

@@ -1,8 +1,8 @@
-// Command model checks the protocols of the lock. For small numbers of nodes and clients it walks through every order in which their
-// steps can happen.
+// Command model checks the protocols of the lock. For small numbers of nodes and clients it walks
+// through every order in which their steps can happen.
 //
-// Some runs must hold. Others break a rule of the protocol on purpose, and must be convicted: a checker that finds nothing wrong proves
-// something only if it also finds the known faults.
+// Some runs must hold. Others break a rule of the protocol on purpose, and must be convicted: a
+// checker that finds nothing wrong proves something only if it also finds the known faults.
 //
 //	go run ./model                       all runs, in the directory integration
 //	go run ./model -run '^fence' -trace  some of them, with the trace of each conviction
@@ -12,21 +12,27 @@
 //
 // Each model's file lists its rules. These are their scopes:
 //
-//   - Voting: one replicated node, two clients; restarts, failovers, flushes, clock steps, init. One node suffices, because any two quorums
-//     share one. Search: exhaustive, 623 000 states.
+//   - Voting: one replicated node, two clients; restarts, failovers, flushes, clock steps, init.
+//     One node suffices, because any two quorums share one. Search: exhaustive, 623 000 states.
 //   - Keyspace founding: pools of one and three nodes, init, two restarts. Search: exhaustive.
-//   - Stamps: short-lived and older clients, a wrong clock, old data. Search: exhaustive, 716 000 states.
-//   - Bridging: 1 and 3 nodes; restarts, stale masters, readers, clock faults, revocation. Search: exhaustive.
+//   - Stamps: short-lived and older clients, a wrong clock, old data. Search: exhaustive, 716 000
+//     states.
+//   - Bridging: 1 and 3 nodes; restarts, stale masters, readers, clock faults, revocation. Search:
+//     exhaustive.
 //   - Long keys: a lease, a minimum hold and a handoff on 3 nodes. Search: exhaustive.
-//   - Cluster: one slot, 2 to 5 masters: partitions, freezes, TAKEOVER, bridging; finished and abandoned migrations; one vote beside three;
-//     two halves with any promotions, 2 to 6 shards. Search: exhaustive.
-//   - Roster: two lists of 3 or 5 nodes; up to two empty restarts, bridging, founding, older clients; no clocks, names, or damaged or
-//     foreign rosters. Further runs show its limits. Search: exhaustive for 2 to 4 claims; with 5 nodes, for one quorum of the holder.
+//   - Cluster: one slot, 2 to 5 masters: partitions, freezes, TAKEOVER, bridging; finished and
+//     abandoned migrations; one vote beside three; two halves with any promotions, 2 to 6 shards.
+//     Search: exhaustive.
+//   - Roster: two lists of 3 or 5 nodes; up to two empty restarts, bridging, founding, older
+//     clients; no clocks, names, or damaged or foreign rosters. Further runs show its limits.
+//     Search: exhaustive for 2 to 4 claims; with 5 nodes, for one quorum of the holder.
 //   - Names: a server that answers under two names. Search: exhaustive.
-//   - Ownership and time: 1 and 3 nodes, two clients; restarts, failovers, lost keys, drift, waiters. Search: 2.8 million states; bounded
-//     for 5 nodes, and for unlimited failovers on 3.
-//   - Fencing: 3 to 5 nodes, two or three owners; duplicate requests, lost counters. Search: 8.7 million states.
-//   - Read-write lock and its queue: three readers and a writer on one node. Search: exhaustive, 2 000 states each.
+//   - Ownership and time: 1 and 3 nodes, two clients; restarts, failovers, lost keys, drift,
+//     waiters. Search: 2.8 million states; bounded for 5 nodes, and for unlimited failovers on 3.
+//   - Fencing: 3 to 5 nodes, two or three owners; duplicate requests, lost counters. Search: 8.7
+//     million states.
+//   - Read-write lock and its queue: three readers and a writer on one node. Search: exhaustive,
+//     2 000 states each.
 //   - Handoff: three adopters; late and lost requests, old data. Search: bounded.
 //   - Revocation: an operator against a holder. Search: exhaustive, 106 000 states.
 package main
@@ -72,7 +78,8 @@ func main() {
 	fmt.Printf("RESULT: Each model holds, and fails without each of its rules. A search keeps up to %d states.\n", *states)
 }
 
-// walk does the runs whose names match only, and prints a line for each. It returns how many ended otherwise than expected.
+// walk does the runs whose names match only, and prints a line for each. It returns how many ended
+// otherwise than expected.
 func walk(w io.Writer, all []run, only *regexp.Regexp, limit int, traces bool) (surprises int) {
 	for _, r := range all {
 		if !only.MatchString(r.name) {
@@ -107,7 +114,8 @@ func (r result) verdict() string {
 	return "holds"
 }
 
-// extent returns how much of the model was explored: all of it, up to the limit, or up to the first broken promise.
+// extent returns how much of the model was explored: all of it, up to the limit, or up to the first
+// broken promise.
 func (r result) extent() string {
 	switch {
 	case r.wrong != "":

@@ -5,9 +5,11 @@ import (
 	"slices"
 )
 
-// The founding model has the markers of three nodes, and two pools whose lists disagree: the small pool has the first node alone, the large
-// one all three. Their quorums need not share a node, so only the markers keep them apart. Each pool acts on what it last read, and every
-// write is a compare-and-set. A running pool reads all its nodes in every tick, and replaces what it may replace at once.
+// The founding model has the markers of three nodes, and two pools whose lists disagree: the small
+// pool has the first node alone, the large one all three. Their quorums need not share a node, so
+// only the markers keep them apart. Each pool acts on what it last read, and every write is a
+// compare-and-set. A running pool reads all its nodes in every tick, and replaces what it may
+// replace at once.
 
 const (
 	smallPool = iota
@@ -198,7 +200,8 @@ func (r foundingRules) write(s foundingState, p uint8, n int) (foundingMarker, b
 
 func (r foundingRules) isBarred(pool foundingPool) bool { return pool.barred > 0 && !r.noQuarantine }
 
-// mayHold returns whether pool p can acquire or renew its lock. A pool of one node renews while that node waits, too.
+// mayHold returns whether pool p can acquire or renew its lock. A pool of one node renews while
+// that node waits, too.
 func (r foundingRules) mayHold(s foundingState, p uint8) bool {
 	pool, votes := s.pools[p], 0
 	for _, m := range s.markers[:foundingList(p)] {

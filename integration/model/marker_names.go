@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// canonical returns one state for all states that differ only in the names of clients, writes, runs and nonces.
+// canonical returns one state for all states that differ only in the names of clients, writes, runs
+// and nonces.
 func (r markerRules) canonical(s markerState) markerState {
 	best := s.renumber()
 	least := markerRank(best)
@@ -28,8 +29,8 @@ func (r markerRules) canonical(s markerState) markerState {
 
 var markerSeed = maphash.MakeSeed()
 
-// markerRank returns a number that puts states in some order. If two states get the same number by chance, they are just not taken for
-// one.
+// markerRank returns a number that puts states in some order. If two states get the same number by
+// chance, they are just not taken for one.
 func markerRank(s markerState) uint64 { return maphash.Comparable(markerSeed, s) }
 
 // unusedRun returns a run that nothing in s mentions. unusedNonce does the same for nonces.

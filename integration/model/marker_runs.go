@@ -1,6 +1,7 @@
 package main
 
-// markerBase returns a replicated group with two clients, and with every fault that the marker shows.
+// markerBase returns a replicated group with two clients, and with every fault that the marker
+// shows.
 func markerBase() markerRules {
 	return markerRules{clients: 2, guard: 1, failover: 1, writes: 1,
 		restarts: true, copies: true, promotions: true, flushes: true, marks: true, inits: true}

@@ -53,7 +53,8 @@ func (r markerRules) begins(s markerState, marker markerValue) markerState {
 	return s
 }
 
-// connect lets client c connect to the server that the address leads to now, or led to a moment ago.
+// connect lets client c connect to the server that the address leads to now, or led to a moment
+// ago.
 func (r markerRules) connect(s markerState, c int, emit func(string, markerState)) {
 	for _, at := range []markerServer{s.now, s.old} {
 		if to := s; at.run != 0 && s.views[c].run != at.run {
@@ -63,7 +64,8 @@ func (r markerRules) connect(s markerState, c int, emit func(string, markerState
 	}
 }
 
-// probe lets client c write a probe, and see its acknowledgement at any later time. A probe on an old master reaches no replica.
+// probe lets client c write a probe, and see its acknowledgement at any later time. A probe on an
+// old master reaches no replica.
 func (r markerRules) probe(s markerState, c int, emit func(string, markerState)) {
 	if to := s; s.views[c].run == s.now.run {
 		to.views[c].probe = r.failover + 1 // void when more than F has passed
@@ -75,8 +77,9 @@ func (r markerRules) probe(s markerState, c int, emit func(string, markerState))
 	}
 }
 
-// tend lets client c maintain the marker. It replaces a missing marker, or one of another run, by a nonce. It watches a nonce, and
-// replaces it by `steady` once it has watched it for long enough. It replaces a cleared marker by `steady` at once.
+// tend lets client c maintain the marker. It replaces a missing marker, or one of another run, by a
+// nonce. It watches a nonce, and replaces it by `steady` once it has watched it for long enough. It
+// replaces a cleared marker by `steady` at once.
 func (r markerRules) tend(s markerState, c int, emit func(string, markerState)) {
 	v := s.views[c]
 	if v.run == 0 || r.guardPerClient {
@@ -116,8 +119,9 @@ func (r markerRules) enough(at *markerServer) uint8 {
 	return r.guard + r.failover
 }
 
-// clear lets the operator clear the marker while no lock is held, and none can be held on an old master. A marker that is not a nonce of
-// this run must become one first, by the same write that a client sends.
+// clear lets the operator clear the marker while no lock is held, and none can be held on an old
+// master. A marker that is not a nonce of this run must become one first, by the same write that a
+// client sends.
 func (r markerRules) clear(s markerState, emit func(string, markerState)) {
 	nothingHeld := (s.lock == 0 || r.initByKeys && !s.now.key) && (s.serves == 0 || r.initEarly)
 	from := s.now.marker

@@ -2,8 +2,8 @@ package main
 
 import "fmt"
 
-// namesModel is a holder whose three node names may lead to any of three servers, or nowhere, and a rival that reaches all servers.
-// A name may change between any two requests.
+// namesModel is a holder whose three node names may lead to any of three servers, or nowhere, and a
+// rival that reaches all servers. A name may change between any two requests.
 type namesModel struct {
 	attributes bool // a server's confirmation erases those that it gave under other names
 }

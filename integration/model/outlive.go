@@ -6,12 +6,13 @@ import (
 	"slices"
 )
 
-// Keys that outlive what their holder believes: a lease above the restart guard, and a minimum hold. There are three promises. Nobody else
-// owns the lock before its holder's deadline. A hold that a majority has stored keeps others out unless one of these nodes restarts. And the
-// string of a handoff works once.
+// Keys that outlive what their holder believes: a lease above the restart guard, and a minimum
+// hold. There are three promises. Nobody else owns the lock before its holder's deadline. A hold
+// that a majority has stored keeps others out unless one of these nodes restarts. And the string of
+// a handoff works once.
 //
-// A long key never expires here. Each request may come at any time or never. A node restarts empty, or with the key that it last got from
-// the holder, whatever has happened to that key since.
+// A long key never expires here. Each request may come at any time or never. A node restarts empty,
+// or with the key that it last got from the holder, whatever has happened to that key since.
 
 // outliveRules are the story of a model, and the rules of the protocol that it breaks.
 type outliveRules struct {

@@ -2,11 +2,12 @@ package main
 
 import "fmt"
 
-// The queue of one key on one node, with fair processes that read or write. It proves that no process overtakes an earlier one that it
-// excludes, that whoever waits without a summons waits for somebody, and that a process that is gone keeps nobody out for good.
+// The queue of one key on one node, with fair processes that read or write. It proves that no
+// process overtakes an earlier one that it excludes, that whoever waits without a summons waits for
+// somebody, and that a process that is gone keeps nobody out for good.
 //
-// A process that was summoned, or has yet to subscribe, asks again within its patience. Keys and offers may expire at any time. Then the
-// poll has some waiter ask, which is any of them here.
+// A process that was summoned, or has yet to subscribe, asks again within its patience. Keys and
+// offers may expire at any time. Then the poll has some waiter ask, which is any of them here.
 
 // queueRules are the rules of the protocol that a model breaks.
 type queueRules struct {
@@ -225,7 +226,8 @@ func (r queueRules) wakeReaders(s *queueState) int {
 	return -1
 }
 
-// wakeNext offers the key to the first process, and returns whether there is one. If asker is not -1, only those before it count.
+// wakeNext offers the key to the first process, and returns whether there is one. If asker is not
+// -1, only those before it count.
 func (r queueRules) wakeNext(s *queueState, asker int) bool {
 	s.offer = 0
 	for _, i := range s.queue() {

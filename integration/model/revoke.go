@@ -6,14 +6,16 @@ import (
 	"slices"
 )
 
-// An operator revokes a lock while its holder renews it and others want it. The command asks each node twice: first it puts a mark in the
-// token's place, then it makes all marks last as long as the longest. There are two promises. Nobody else owns the lock before its holder's
-// deadline. And its holder does not have it for longer than the command has said.
+// An operator revokes a lock while its holder renews it and others want it. The command asks each
+// node twice: first it puts a mark in the token's place, then it makes all marks last as long as
+// the longest. There are two promises. Nobody else owns the lock before its holder's deadline. And
+// its holder does not have it for longer than the command has said.
 //
-// Each request may come at any time or never, so any node may be away from anybody. The holder never learns that a node refuses it: it stops at
-// its deadline. What takes time on the way is left out, because a vote counts from the moment in which its request leaves, which is earlier
-// than here. Left out is also a node that comes back with old data and tells the command an earlier end of the key: then the holder may have the
-// lock for longer than the command said.
+// Each request may come at any time or never, so any node may be away from anybody. The holder
+// never learns that a node refuses it: it stops at its deadline. What takes time on the way is left
+// out, because a vote counts from the moment in which its request leaves, which is earlier than
+// here. Left out is also a node that comes back with old data and tells the command an earlier end
+// of the key: then the holder may have the lock for longer than the command said.
 
 // revokeRules are the rules of the protocol that a model breaks.
 type revokeRules struct {
@@ -34,7 +36,8 @@ const (
 type revokeState struct {
 	node    [revokeNodes]revokeNode
 	command revokeCommand
-	// longest is how long the longest mark lasts, as the nodes have said. After revokeSaid it is the ticks until the lock is free, as the command has said.
+	// longest is how long the longest mark lasts, as the nodes have said. After revokeSaid it is
+	// the ticks until the lock is free, as the command has said.
 	longest int8
 }
 

@@ -6,23 +6,31 @@ import (
 	"strings"
 )
 
-// Clients have two lists of nodes, such as A, B, C and A, B, D. Each server stores a roster, with a record for each of the N seats, and
-// its own claim to a seat. The promise is that no client of either list finds a free quorum while a holder's lock is valid. The rules:
+// Clients have two lists of nodes, such as A, B, C and A, B, D. Each server stores a roster, with a
+// record for each of the N seats, and its own claim to a seat. The promise is that no client of
+// either list finds a free quorum while a holder's lock is valid. The rules:
 //
-//  1. A server counts if its marker votes, its claim is held, and no reading of the quorum has a higher record for that seat.
-//  2. A server without a seat gets a claim. Its wait begins when a majority of the list are witnesses at once, which a second reading
-//     shows: other servers that count and have the record. The wait's stamp is bound to the record.
-//  3. After the wait, a majority that counts is read. If the claim still stands, it becomes held, and the server gets their records.
-//  4. If too few others count, all that answer must be witnesses, and be a majority with the claimant: the fallback. A contender, which
-//     the other list has evicted, needs every node to answer. We assume that they do for a new address: it is not among the timeouts of a run.
-//  5. A server whose marker waits bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
-//  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest generation, and counts meanwhile.
+//  1. A server counts if its marker votes, its claim is held, and no reading of the quorum has a
+//     higher record for that seat.
+//  2. A server without a seat gets a claim. Its wait begins when a majority of the list are
+//     witnesses at once, which a second reading shows: other servers that count and have the
+//     record. The wait's stamp is bound to the record.
+//  3. After the wait, a majority that counts is read. If the claim still stands, it becomes held,
+//     and the server gets their records.
+//  4. If too few others count, all that answer must be witnesses, and be a majority with the
+//     claimant: the fallback. A contender, which the other list has evicted, needs every node to
+//     answer. We assume that they do for a new address: it is not among the timeouts of a run.
+//  5. A server whose marker waits bridges a lock; an evicted one and a contender do not. The holder
+//     forgets no eviction.
+//  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest
+//     generation, and counts meanwhile.
 //
 // rosterLimitRuns has the settings in which these rules are not enough.
 //
-// There are no clocks. A wait outlasts a lock that rests on readings from before the wait began, and may end at any time otherwise. Only
-// the holder has a memory: every other step is that of a new process, which reads some nodes at one instant, writes to one, and dies.
-// Stale masters are left to bridge.go, and the age of a stamp to stamp.go.
+// There are no clocks. A wait outlasts a lock that rests on readings from before the wait began,
+// and may end at any time otherwise. Only the holder has a memory: every other step is that of a
+// new process, which reads some nodes at one instant, writes to one, and dies. Stale masters are
+// left to bridge.go, and the age of a stamp to stamp.go.
 
 const (
 	rosterSeats   = 5
@@ -105,7 +113,8 @@ type rosterClient struct {
 	old  bool // release 0249fba, which goes by the markers alone
 }
 
-// rosterLock is a valid lock, or zero. It keeps only the keys of its last quorum, which is the worst case.
+// rosterLock is a valid lock, or zero. It keeps only the keys of its last quorum, which is the
+// worst case.
 type rosterLock struct {
 	holder       rosterClient
 	quorum, keys rosterSet
@@ -165,7 +174,8 @@ func (m *rosterModel) wrong(s rosterState) (promise string) {
 	return promise
 }
 
-// readings calls f for each client and each majority of its list that has none of the servers in without.
+// readings calls f for each client and each majority of its list that has none of the servers in
+// without.
 func (m *rosterModel) readings(s *rosterState, without rosterSet, f func(rosterReading)) {
 	for _, c := range m.clients {
 		among := c.list &^ without

@@ -12,7 +12,8 @@ type rosterModel struct {
 	// restored has the servers whose markers may get their votes from an old client or init.
 	restored rosterSet
 	timeouts rosterSet // servers whose fallback may go on without nodes that are alive
-	// anySeat has the servers that may claim any seat, and not only that of their position in the list.
+	// anySeat has the servers that may claim any seat, and not only that of their position in the
+	// list.
 	anySeat    rosterSet
 	cutOff     rosterSet // servers that the holder does not reach
 	idle       rosterSet // servers that make no claim

@@ -18,7 +18,8 @@ func TestTwoListsGiveTwoOwnersWithoutEachRuleOfTheRoster(t *testing.T) {
 	}
 }
 
-// rosterGoal ends a search when all restarts have happened, and every server of the second list counts.
+// rosterGoal ends a search when all restarts have happened, and every server of the second list
+// counts.
 type rosterGoal struct{ *rosterModel }
 
 func (g rosterGoal) wrong(s rosterState) string {

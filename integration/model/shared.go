@@ -2,11 +2,13 @@ package main
 
 import "fmt"
 
-// The key that readers share, on one node. The key is free, or has a writer, or has readers. Then a list says who they are. A reader and a
-// writer must never both count on a vote of this node: every majority of readers has a node in common with every majority that writes.
+// The key that readers share, on one node. The key is free, or has a writer, or has readers. Then a
+// list says who they are. A reader and a writer must never both count on a vote of this node: every
+// majority of readers has a node in common with every majority that writes.
 //
-// Each reader and the writer choose a new TTL every time, so any lease can meet any other. What takes time on the way is left out, because
-// a vote counts from the moment in which its request leaves, which is earlier than here.
+// Each reader and the writer choose a new TTL every time, so any lease can meet any other. What
+// takes time on the way is left out, because a vote counts from the moment in which its request
+// leaves, which is earlier than here.
 
 // sharedRules are the parameters of a model, and the rules of the protocol that it breaks.
 type sharedRules struct {
@@ -24,7 +26,8 @@ const sharedReaders = 3
 type sharedState struct {
 	key  sharedKey
 	left int8 // ticks until the key expires
-	// list has the ticks until each reader in the list ends; sharedDead: it is over; sharedAbsent: it is not in the list.
+	// list has the ticks until each reader in the list ends; sharedDead: it is over; sharedAbsent:
+	// it is not in the list.
 	list   [sharedReaders]int8
 	vote   [sharedReaders]int8 // for how long each reader counts on this node
 	missed [sharedReaders]bool // a writer had the key since the node last answered this reader
@@ -99,7 +102,8 @@ func (s sharedState) tick() sharedState {
 	return s
 }
 
-// enter is an acquire or a renewal of a reader. A renewal is a vote only if the reader was in the list.
+// enter is an acquire or a renewal of a reader. A renewal is a vote only if the reader was in the
+// list.
 func (r sharedRules) enter(s sharedState, i int, ttl int8, acquires bool) sharedState {
 	switch s.key {
 	case sharedWritten:

@@ -2,13 +2,16 @@ package main
 
 import "slices"
 
-// The age of a nonce, as a process takes it from the stamp of an earlier one. marker.go shows that a node may vote once its nonce has been
-// there for a whole wait. So the promise here is that no process takes a nonce for older than it is.
+// The age of a nonce, as a process takes it from the stamp of an earlier one. marker.go shows that
+// a node may vote once its nonce has been there for a whole wait. So the promise here is that no
+// process takes a nonce for older than it is.
 //
-// Processes come one after another, but the write of one may arrive at any later time. A sound clock is up to stampSkew ahead of the true
-// time. One machine's clock is wrong, and may be set anew between any two readings. Older clients replace the nonce and ignore the stamp.
+// Processes come one after another, but the write of one may arrive at any later time. A sound
+// clock is up to stampSkew ahead of the true time. One machine's clock is wrong, and may be set
+// anew between any two readings. Older clients replace the nonce and ignore the stamp.
 
-// stampRules say what runs on the machine with the wrong clock, and which rules of the protocol are broken.
+// stampRules say what runs on the machine with the wrong clock, and which rules of the protocol are
+// broken.
 type stampRules struct {
 	wrongNodes  int // the first so many
 	wrongClient bool
@@ -89,7 +92,8 @@ func (r stampRules) next(s stampState, step func(string, stampState)) {
 	when(hasSeen && s.time.read, "it takes the age, or sends a stamp", r.date)
 }
 
-// readClocks yields all results of reading the client's clock, and those of some nodes from this one on.
+// readClocks yields all results of reading the client's clock, and those of some nodes from this
+// one on.
 func (r stampRules) readClocks(now int8, node int, read []int8, yield func(stampTime)) {
 	shows := func(wrong bool) []int8 {
 		if wrong {

@@ -2,15 +2,19 @@ package main
 
 import "fmt"
 
-// The lock in time: two clients want one resource. Time is a row of ticks. Everything but a tick happens between two ticks, in any order
-// and any number of times. So a message may be late by any time, and a client frozen for any time: some ticks just come first. Every time
-// is kept as the time left, or as an age that stops at the TTL. So the number of states is finite, while runs are endless.
+// The lock in time: two clients want one resource. Time is a row of ticks. Everything but a tick
+// happens between two ticks, in any order and any number of times. So a message may be late by any
+// time, and a client frozen for any time: some ticks just come first. Every time is kept as the
+// time left, or as an age that stops at the TTL. So the number of states is finite, while runs are
+// endless.
 //
-// Two things are left out on purpose, because they only ever add refusals. First, a token ends with its handle: its keys and requests
-// vanish at that moment. In fact the keys of a dead token deny others for a while, but a denied request is like a lost one. The model of
-// the undo proves that these keys go away. Second, no reply needs a step to get lost: it may stay uncounted.
+// Two things are left out on purpose, because they only ever add refusals. First, a token ends with
+// its handle: its keys and requests vanish at that moment. In fact the keys of a dead token deny
+// others for a while, but a denied request is like a lost one. The model of the undo proves that
+// these keys go away. Second, no reply needs a step to get lost: it may stay uncounted.
 
-// timedRules are the parameters of a model, and the rules of the protocol that it breaks. The zero value breaks none.
+// timedRules are the parameters of a model, and the rules of the protocol that it breaks. The zero
+// value breaks none.
 type timedRules struct {
 	nodes    int
 	ttl      uint8
@@ -18,22 +22,27 @@ type timedRules struct {
 	latest   uint8 // oldest age at which a node still creates a key for a request
 	guard    uint8 // for how long a node that forgot has no vote, plus F
 	failover uint8 // F: how long an old master goes on; 0: there are no replicas
-	// drift is by how much a node's key may end too early; so every validity is shortened by as much.
+	// drift is by how much a node's key may end too early; so every validity is shortened by as
+	// much.
 	drift  uint8
 	losses int  // how often nodes restart empty or fail over, in total; endless: without a limit
 	unseen bool // a key may vanish unseen, once in a TTL
-	// keeps means that a renewal counts on a node without a vote, if more than spare is left of the lock.
+	// keeps means that a renewal counts on a node without a vote, if more than spare is left of the
+	// lock.
 	keeps bool
 	spare uint8
-	// midway means that at the start a client has had the lock for a tick, and a node without its key fails over.
+	// midway means that at the start a client has had the lock for a tick, and a node without its
+	// key fails over.
 	midway bool
-	// offers means that releases offer keys to clients that wait. Most runs leave this out, because it only adds refusals.
+	// offers means that releases offer keys to clients that wait. Most runs leave this out, because
+	// it only adds refusals.
 	offers bool
 
 	noElapsedCheck bool // a quorum counts however long it took
 	noNodeTimeout  bool // a late vote decides a round, if there is validity left
 	fromReply      bool // validity is counted from the reply
-	// lateCount means that a handle goes on after its deadline, and a renewal counted then moves the deadline.
+	// lateCount means that a handle goes on after its deadline, and a renewal counted then moves
+	// the deadline.
 	lateCount        bool
 	refillVotes      bool // a refilled key is a vote
 	noFailover       bool // a node that forgot has no vote for the guard alone, without F
@@ -42,7 +51,8 @@ type timedRules struct {
 	fewerRenew       bool // the deadline follows one node less than a majority
 	ignoresDrift     bool // validity is not shortened by the drift
 	trustsBareQuorum bool // a lock without margin is believed to survive a loss
-	// trustsOldMargin means that a lock that had the margin when a key vanished is believed to survive, whatever happens next.
+	// trustsOldMargin means that a lock that had the margin when a key vanished is believed to
+	// survive, whatever happens next.
 	trustsOldMargin bool
 	offersTokens    bool // a release offers a key that another client has
 	takesTokens     bool // an acquire takes another client's key as if it were an offer
@@ -75,7 +85,8 @@ type timedServer struct {
 
 // timedAsk is the state of a client's requests to a node.
 type timedAsk struct {
-	// ask is the request of the client's present round: timedNone, timedAsked, timedYes or timedKept.
+	// ask is the request of the client's present round: timedNone, timedAsked, timedYes or
+	// timedKept.
 	ask  uint8
 	good uint8 // time left of a TTL that began with the latest round that this node confirmed
 }
@@ -117,7 +128,8 @@ func (r timedRules) initial() []timedState {
 	return []timedState{s}
 }
 
-// wrong checks the two promises: there is one owner at a time, and no handle is valid again after another client owned the resource.
+// wrong checks the two promises: there is one owner at a time, and no handle is valid again after
+// another client owned the resource.
 func (r timedRules) wrong(s timedState) string {
 	a, b := s.clients[0], s.clients[1]
 	if a.valid() && b.valid() && r.survives(s) {
@@ -129,14 +141,16 @@ func (r timedRules) wrong(s timedState) string {
 	return ""
 }
 
-// survives returns whether s must have a single owner. If a key vanished unseen within the last TTL, only a lock with a margin is
-// promised to survive. Then both locks are valid by votes that count, and one of them is confirmed by more than N + 1 - K nodes.
+// survives returns whether s must have a single owner. If a key vanished unseen within the last
+// TTL, only a lock with a margin is promised to survive. Then both locks are valid by votes that
+// count, and one of them is confirmed by more than N + 1 - K nodes.
 func (r timedRules) survives(s timedState) bool {
 	margin := max(r.confirmed(s, 0), r.confirmed(s, 1)) + r.quorum() - r.nodes - 1
 	return s.unseen == 0 || margin > 0 || r.trustsBareQuorum || r.trustsOldMargin
 }
 
-// confirmed returns on how many nodes client c knows that it holds the key. It judges by the clock: a confirmation lasts for a TTL.
+// confirmed returns on how many nodes client c knows that it holds the key. It judges by the clock:
+// a confirmation lasts for a TTL.
 func (r timedRules) confirmed(s timedState, c int) int {
 	count := 0
 	for i := range r.nodes {
@@ -246,8 +260,9 @@ func (r timedRules) fault(s timedState, i int, emit func(string, timedState)) {
 	}
 }
 
-// lose lets node i restart empty, or fail over to a replica with or without the key. A failover is the same as a restart if nobody asks
-// the old master again. Of two old masters only one goes on: the later one has no vote before the earlier one is gone.
+// lose lets node i restart empty, or fail over to a replica with or without the key. A failover is
+// the same as a restart if nobody asks the old master again. Of two old masters only one goes on:
+// the later one has no vote before the earlier one is gone.
 func (r timedRules) lose(s timedState, i int, emit func(string, timedState)) {
 	if r.losses != endless {
 		s.losses++
@@ -270,7 +285,8 @@ func (r timedRules) lose(s timedState, i int, emit func(string, timedState)) {
 	emit(fmt.Sprintf("node %d fails over to a replica with the key", i+1), s)
 }
 
-// client emits the decisions that client c can make by itself: to try, to start a renewal, to give up or to unlock.
+// client emits the decisions that client c can make by itself: to try, to start a renewal, to give
+// up or to unlock.
 func (r timedRules) client(s timedState, c int, emit func(string, timedState)) {
 	name := string(rune('A' + c))
 	who := s.clients[c]

@@ -14,7 +14,8 @@ func (r timedRules) apply(s timedState, c, i int, old bool, emit func(string, ti
 	}
 	mine, free := at.owner == uint8(c+1), r.free(at, who.renewing)
 	if who.phase == timedHolding && (mine && at.left < r.ttl || r.free(at, true)) {
-		// A renewal of an earlier round, whose reply nobody waits for any more, may be applied at any time.
+		// A renewal of an earlier round, whose reply nobody waits for any more, may be applied at
+		// any time.
 		emit(fmt.Sprintf("%s does an old renewal of %s", node, client), s.write(i, old, c, r.ttl))
 	}
 	if ask != timedAsked {
@@ -40,14 +41,15 @@ func (r timedRules) apply(s timedState, c, i int, old bool, emit func(string, ti
 	emit(fmt.Sprintf("%s does %s of %s: %s", node, verb, client, answers[reply]), to)
 }
 
-// free returns whether a request may take a key that its client does not have: a missing key, or an offer.
+// free returns whether a request may take a key that its client does not have: a missing key, or an
+// offer.
 func (r timedRules) free(at timedServer, renewing bool) bool {
 	return at.left == 0 || at.owner == 0 || !renewing && r.takesTokens
 }
 
-// offer lets a release reach node i, or its old master, and offer the missing key to client c. A release may be late by any time, so one
-// can come at any moment. The queue is left out: either client may take the offer. An offer lasts for a tick; a longer one is several in
-// a row.
+// offer lets a release reach node i, or its old master, and offer the missing key to client c. A
+// release may be late by any time, so one can come at any moment. The queue is left out: either
+// client may take the offer. An offer lasts for a tick; a longer one is several in a row.
 func (r timedRules) offer(s timedState, c, i int, old bool, emit func(string, timedState)) {
 	at, by := s.server(i, old), &s.nodes[i].by[c]
 	if !r.offers || at.left > 0 && (at.owner == 0 || !r.offersTokens) {
@@ -60,7 +62,8 @@ func (r timedRules) offer(s timedState, c, i int, old bool, emit func(string, ti
 	emit(fmt.Sprintf("a release offers the key on node %d", i+1), s)
 }
 
-// renewed returns a server's answer to a renewal that it did. there says whether the key was still there.
+// renewed returns a server's answer to a renewal that it did. there says whether the key was still
+// there.
 func (r timedRules) renewed(at timedServer, there bool) uint8 {
 	switch {
 	case at.unsteady > 0 && r.keeps:
@@ -126,8 +129,8 @@ func (r timedRules) latestOf(s timedState, c, n int) uint8 {
 	return 0
 }
 
-// settle marks a handle as lapsed if another client owns the resource while this handle is not valid. It also forgets
-// requests that no longer matter.
+// settle marks a handle as lapsed if another client owns the resource while this handle is not
+// valid. It also forgets requests that no longer matter.
 func (r timedRules) settle(s timedState) timedState {
 	for c := range s.clients {
 		who, other := &s.clients[c], s.clients[1-c]
@@ -161,8 +164,8 @@ func (r timedRules) canonical(s timedState) timedState {
 	return s
 }
 
-// useless returns whether the replies of a round of this age give no validity any more. Its requests may still write, but an old renewal
-// writes the same.
+// useless returns whether the replies of a round of this age give no validity any more. Its
+// requests may still write, but an old renewal writes the same.
 func (r timedRules) useless(age uint8) bool {
 	return age >= r.lease() && !r.fromReply && !r.noElapsedCheck
 }

@@ -163,8 +163,8 @@ func TestNamesAreNothing(t *testing.T) {
 	}
 }
 
-// mergesOnlyNames checks that a walk without names sees the same states as one that keeps them. It must also find the same broken
-// promise, if any, after as many steps.
+// mergesOnlyNames checks that a walk without names sees the same states as one that keeps them. It
+// must also find the same broken promise, if any, after as many steps.
 func mergesOnlyNames[S comparable](t *testing.T, m model[S], canonical func(S) S) {
 	t.Helper()
 	merged, seen := explore(m, 200_000), map[S]bool{}

@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// The undo: one token on one node. Its key must stay away once the client has crossed the node off its undo list. Requests wait in the
-// socket buffers of a frozen server, even those of a connection that the client has given up. So the server may serve the two connections
-// in any order. Each connection by itself is first in, first out.
+// The undo: one token on one node. Its key must stay away once the client has crossed the node off
+// its undo list. Requests wait in the socket buffers of a frozen server, even those of a connection
+// that the client has given up. So the server may serve the two connections in any order. Each
+// connection by itself is first in, first out.
 
 // timedUndo are the parameters of a model, and the rules of the protocol that it breaks.
 type timedUndo struct {
@@ -27,13 +28,14 @@ type timedUndoState struct {
 	key    uint8 // how long the key of this token will stay; 0: it is not there
 	newest uint8 // age of the last request that was sent and may create the key
 	moved  bool  // such a request left on a connection that was given up
-	// reply is a release's reply on its way back: none, timedReplied, or timedSettled if it settles the matter.
+	// reply is a release's reply on its way back: none, timedReplied, or timedSettled if it settles
+	// the matter.
 	reply uint8
 	lines [2][3]timedRequest
 }
 
-// timedRequest is a request that waits in a connection: a release, or one that creates the key, with its age. Line 0 is the connection
-// that was given up, line 1 the present one.
+// timedRequest is a request that waits in a connection: a release, or one that creates the key,
+// with its age. Line 0 is the connection that was given up, line 1 the present one.
 type timedRequest struct{ kind, age uint8 }
 
 const (
@@ -118,8 +120,8 @@ func (r timedUndo) client(s timedUndoState, emit func(string, timedUndoState)) {
 	}
 }
 
-// mark marks the release that was sent last: no request before it can create the key any more. The mark is its age, which releases do not
-// use otherwise.
+// mark marks the release that was sent last: no request before it can create the key any more. The
+// mark is its age, which releases do not use otherwise.
 func mark(line [3]timedRequest) [3]timedRequest {
 	for i := len(line) - 1; i >= 0; i-- {
 		if line[i].kind == timedRelease {
@@ -141,7 +143,8 @@ func (s timedUndoState) send(q timedRequest) (timedUndoState, bool) {
 	return s, false
 }
 
-// serve lets the node do the first request of a connection, or drop all requests of a connection that was given up.
+// serve lets the node do the first request of a connection, or drop all requests of a connection
+// that was given up.
 func (r timedUndo) serve(s timedUndoState, line int, emit func(string, timedUndoState)) {
 	q := s.lines[line][0]
 	if q.kind == timedNothing {

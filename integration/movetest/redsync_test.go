@@ -78,7 +78,8 @@ func TestStep1KeepsExclusionOnARingInTwoDeploys(t *testing.T) {
 	require.ErrorContains(t, err, "deploy twice")
 
 	old := move.NewOldLocks(ring)
-	// With each shard in turn, the Ring has the name once on the pool's server, and once on the other.
+	// With each shard in turn, the Ring has the name once on the pool's server, and once on the
+	// other.
 	for _, url := range shards.URLs() {
 		deploy := func() *move.Locks {
 			l, err := move.NewLocksBesideRing(url)
@@ -101,7 +102,8 @@ func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
 	t.Parallel()
 	client, b := startShared(t).Client(), newBooks(t)
 	err := newLocks(t, client).Do(t.Context(), "account:1", func(ctx context.Context) error {
-		// A token leads the server's clock by the delay of the pool's last reading. Within that time, a flush lets tokens fall.
+		// A token leads the server's clock by the delay of the pool's last reading. Within that
+		// time, a flush lets tokens fall.
 		time.Sleep(time.Until(time.UnixMicro(int64(redlock.FromContext(ctx).Fence()))))
 		require.NoError(t, client.FlushAll(ctx).Err())
 		require.NoError(t, b.pay(newLocks(t, client), "account:1"))

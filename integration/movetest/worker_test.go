@@ -52,7 +52,8 @@ const (
 	newOnly
 )
 
-// worker is a process that increments a fenced record until its input ends. It prints a line for each increment, and exits at any error.
+// worker is a process that increments a fenced record until its input ends. It prints a line for
+// each increment, and exits at any error.
 type worker struct {
 	From, To keyspace
 	Store    string
@@ -115,7 +116,8 @@ func (w worker) turn(ctx context.Context, from, to *redlock.Pool, store fenced.R
 	return move.Both(ctx, from, to, resource, func(ctx context.Context, fence uint64) error { return increment(ctx, store, fence) })
 }
 
-// incrementRow is increment with fencesql. It reads and writes in two transactions, so that a second owner could come between them.
+// incrementRow is increment with fencesql. It reads and writes in two transactions, so that a
+// second owner could come between them.
 func (w worker) incrementRow(ctx context.Context) error {
 	db, err := sql.Open("sqlite", w.SQLite)
 	if err != nil {

@@ -6,7 +6,8 @@ const (
 	unguarded         = "internal/voters/settings_unguarded.go"
 )
 
-// bestEffortMutants mix clients with and without a restart guard, or let a command shut the latter out.
+// bestEffortMutants mix clients with and without a restart guard, or let a command shut the latter
+// out.
 var bestEffortMutants = []mutant{
 	{"best effort: any nonce yields",
 		lua("state", "[1] == GUARD_TENTATIVE", "[1]"),

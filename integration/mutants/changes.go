@@ -14,7 +14,8 @@ import (
 // changes has the text of some files, by their paths from the root of the checkout.
 type changes map[string]string
 
-// changesSince returns the files that have changed since the checkout's branch left base, committed or not.
+// changesSince returns the files that have changed since the checkout's branch left base, committed
+// or not.
 func changesSince(root, base string) (changes, error) {
 	changed := changes{}
 	for _, args := range [][]string{
@@ -34,7 +35,8 @@ func changesSince(root, base string) (changes, error) {
 	return changed, nil
 }
 
-// affect reports whether a changed file has the mutant's rule, its test or transcript, or its own row.
+// affect reports whether a changed file has the mutant's rule, its test or transcript, or its own
+// row.
 func (c changes) affect(m mutant) bool {
 	function, subtests, _ := strings.Cut(m.killer.test, "/")
 	subtest, _, _ := strings.Cut(subtests, "/")

@@ -4,7 +4,8 @@ const command = "integration/suites/command"
 
 // commandMutants edit redlock run. Their tests take real time, and need Linux.
 //
-// Never mutate the code that decides which processes belong to a job: such a mutant would kill other processes of the machine.
+// Never mutate the code that decides which processes belong to a job: such a mutant would kill
+// other processes of the machine.
 var commandMutants = append([]mutant{
 	{"other process groups of the job get no signal",
 		one("internal/cli/run/job_unix.go", "cmp.Or(err, p.signal(s))", "cmp.Or(err, nil)"),

@@ -19,7 +19,8 @@ const (
 	envScripts = "REDLOCK_MUTANT_SCRIPTS" // the root under which the Lua scripts are read
 )
 
-// control follows a mutant's name to select its instrumentation without its edits. A test that the instrumentation breaks kills nothing.
+// control follows a mutant's name to select its instrumentation without its edits. A test that the
+// instrumentation breaks kills nothing.
 const control = " (control)"
 
 // support is added to every instrumented package.
@@ -36,7 +37,8 @@ var (
 	embeddedScript = regexp.MustCompile(`//go:embed \*\.lua\n(var \w+) (embed\.FS)`)
 )
 
-// writeOverlay instruments the packages that the mutants edit. It writes to dir, and returns the file for go build -overlay.
+// writeOverlay instruments the packages that the mutants edit. It writes to dir, and returns the
+// file for go build -overlay.
 func writeOverlay(root, dir string, mutants []mutant) (string, error) {
 	packages := map[string]bool{}
 	for _, m := range mutants {
@@ -79,7 +81,8 @@ func writeOverlay(root, dir string, mutants []mutant) (string, error) {
 	return filepath.Join(dir, "overlay.json"), writeFiles(dir, texts)
 }
 
-// instrument returns a Go file in which each function begins with a branch for every mutant that edits it:
+// instrument returns a Go file in which each function begins with a branch for every mutant that
+// edits it:
 //
 //	func f(n int) int {
 //		if activeMutant == "name" { return func(n int) int { the edited body }(n) }
@@ -123,8 +126,9 @@ func instrument(file, text string, mutants []mutant) (string, error) {
 	return out, nil
 }
 
-// branch returns a statement that runs body instead of fn's own while the named mutant is on. It uses a function literal: in a plain block,
-// := would shadow parameters and results, and labels would collide.
+// branch returns a statement that runs body instead of fn's own while the named mutant is on. It
+// uses a function literal: in a plain block, := would shadow parameters and results, and labels
+// would collide.
 func branch(fn *ast.FuncDecl, source func(ast.Node) string, name, body string) string {
 	var params, args []string
 	for _, field := range fn.Type.Params.List {

@@ -6,7 +6,8 @@ const (
 	commandHeals   = "TestACommandHealsAKeyspaceThatHadAGuard/"
 )
 
-// mistakeMutants let an operator's mistake change the servers, or take a healthy keyspace for such a mistake.
+// mistakeMutants let an operator's mistake change the servers, or take a healthy keyspace for such
+// a mistake.
 var mistakeMutants = []mutant{
 	{"mistake: a founder needs no quorum",
 		one(permission, "able < sc.cfg.Need", "able < 1"),

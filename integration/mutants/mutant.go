@@ -1,10 +1,12 @@
-// Package mutants is the library's mutation test. A mutant removes one rule, and names the assertion that must then fail.
+// Package mutants is the library's mutation test. A mutant removes one rule, and names the
+// assertion that must then fail.
 //
-// All mutants are compiled into one test binary for each package, and an environment variable switches one of them on (mutant schemata).
-// So a mutant costs two runs of one test, with its edits and without, and no build of its own. The checkout is never written to.
+// All mutants are compiled into one test binary for each package, and an environment variable
+// switches one of them on (mutant schemata). So a mutant costs two runs of one test, with its edits
+// and without, and no build of its own. The checkout is never written to.
 //
-// To add a mutant, add a row to the table for its part of the code, and run make mutants MUTANT='its name' COUNT=100: its test must kill it in
-// every interleaving.
+// To add a mutant, add a row to the table for its part of the code, and run make mutants
+// MUTANT='its name' COUNT=100: its test must kill it in every interleaving.
 package mutants
 
 import (
@@ -21,7 +23,8 @@ type mutant struct {
 	killer check
 }
 
-// edit replaces a text that occurs exactly once in a Lua script, or in a Go file. There it must be within the body of a function.
+// edit replaces a text that occurs exactly once in a Lua script, or in a Go file. There it must be
+// within the body of a function.
 type edit struct{ file, old, new string }
 
 // check is one assertion of one test.
@@ -41,7 +44,8 @@ func (e edit) apply(text string) (string, error) {
 	return strings.Replace(text, e.old, e.new, 1), nil
 }
 
-// validate returns an error if the mutant no longer fits the source code under root. It builds nothing.
+// validate returns an error if the mutant no longer fits the source code under root. It builds
+// nothing.
 func (m mutant) validate(root string) error {
 	for _, e := range m.edits {
 		text, err := os.ReadFile(filepath.Join(root, e.file))

@@ -24,7 +24,8 @@ var (
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
 
-// MUTANT is a regular expression for the names of the mutants to run. If BASE names a commit, only those run that the changes since then affect.
+// MUTANT is a regular expression for the names of the mutants to run. If BASE names a commit, only
+// those run that the changes since then affect.
 func TestEveryMutantIsKilled(t *testing.T) {
 	if os.Getenv("MUTANT") == "" {
 		t.Skip("run by make mutants")
@@ -62,7 +63,8 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 }
 
-// candidates returns the mutants that can run here. -short leaves out those of the simulator, the command and the databases.
+// candidates returns the mutants that can run here. -short leaves out those of the simulator, the
+// command and the databases.
 func candidates() []mutant {
 	if testing.Short() || runtime.GOOS != "linux" {
 		return slices.Clone(quick)

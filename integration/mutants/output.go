@@ -11,7 +11,8 @@ import (
 type output string
 
 var (
-	// message matches what one call of t.Error, t.Fatal or t.Log prints: file, line and text. A panic's text is not indented so.
+	// message matches what one call of t.Error, t.Fatal or t.Log prints: file, line and text. A
+	// panic's text is not indented so.
 	message = regexp.MustCompile(`(?m)^    (\S.*?\.go):(\d+): (.*(?:\n {8}.*)*)`)
 	logCall = regexp.MustCompile(`\.(Log|Skip)f?\(`)
 	// testName is the line in which testify repeats the test's name, whichever assertion failed.

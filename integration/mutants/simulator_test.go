@@ -9,8 +9,9 @@ const (
 	simUnvouched = "a majority does not vouch"
 )
 
-// simulatorMutants show that the simulator's checks can fail. It knows the promises, not the rules that keep them. Each killer is a
-// scripted scenario: what a random schedule does depends on the interleaving.
+// simulatorMutants show that the simulator's checks can fail. It knows the promises, not the rules
+// that keep them. Each killer is a scripted scenario: what a random schedule does depends on the
+// interleaving.
 var simulatorMutants = []mutant{
 	simulated("resize: a cut without an answer is forgotten", "resized-lease", "nodes keep it for so long"),
 	simulated("resize: a cut is applied twice", "resized-lease", "nodes keep it for so long"),

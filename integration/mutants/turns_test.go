@@ -2,7 +2,8 @@ package mutants
 
 const barrierFile = "internal/waiting/barrier.go"
 
-// turnMutants remove the rules by which polling calls and starving MultiLocks get their turn, and leave others theirs.
+// turnMutants remove the rules by which polling calls and starving MultiLocks get their turn, and
+// leave others theirs.
 var turnMutants = []mutant{
 	{"turns: polling is accepted on a cluster",
 		one("open.go", "case o.lock.polls() &&", "case false &&"),

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The rival knows nothing of renewals on waiting nodes. It waits all the time, and gives the nodes their votes back as we do.
+// The rival knows nothing of renewals on waiting nodes. It waits all the time, and gives the nodes
+// their votes back as we do.
 func TestALockThatOutlastsARestartOfAllServersKeepsAnOlderReleaseOut(t *testing.T) {
 	// Later releases acquire by the same rules.
 	oldest := func(r release) bool { return r.revision == "675668d" }

@@ -38,8 +38,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// cacheDir returns where the files of a release stay between runs. Go's build cache knows a package by its directory, so that must not change.
-// A program that is up to date there is not even linked again. The checkout changes, so its files go to buildDir.
+// cacheDir returns where the files of a release stay between runs. Go's build cache knows a package
+// by its directory, so that must not change. A program that is up to date there is not even linked
+// again. The checkout changes, so its files go to buildDir.
 func (r release) cacheDir(t testing.TB) string {
 	if r.revision == checkout.revision {
 		return buildDir

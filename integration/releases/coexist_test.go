@@ -17,8 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sideBySide runs a test for this checkout and each release of the same format, in both roles. b has run init, and a has taken the first lock.
-// With -short, the latest release is only b, and the others are only a.
+// sideBySide runs a test for this checkout and each release of the same format, in both roles. b
+// has run init, and a has taken the first lock. With -short, the latest release is only b, and the
+// others are only a.
 func sideBySide(t *testing.T, test func(t *testing.T, k *keyspace, a, b release)) {
 	forReleases(t, release.coexists, func(t *testing.T, old release) {
 		roles := [][2]release{{old, checkout}, {checkout, old}}
@@ -134,7 +135,8 @@ func (k *keyspace) runIntoJournal(r release, journal string) *process {
 	return k.run(r, "--", "sh", "-c", `echo begin $REDLOCK_FENCE >>"$0"; sleep 0.02; echo end $REDLOCK_FENCE >>"$0"`, journal)
 }
 
-// requireTurns checks that the jobs in a journal do not overlap, and that their fences rise from last. It returns their number.
+// requireTurns checks that the jobs in a journal do not overlap, and that their fences rise from
+// last. It returns their number.
 func requireTurns(t *testing.T, journal string, last uint64) int {
 	text, err := os.ReadFile(journal)
 	require.NoError(t, err)

@@ -10,11 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twoWaits returns within what time a healthy majority has to serve again, with room for a busy machine.
+// twoWaits returns within what time a healthy majority has to serve again, with room for a busy
+// machine.
 func (k *keyspace) twoWaits() time.Duration { return 2*(k.guard+k.failover) + 5*time.Second }
 
-// requireHeals checks that healer gets a lock with a higher fence than last, and that other then has a quorum without a further wait. It
-// returns the last fence.
+// requireHeals checks that healer gets a lock with a higher fence than last, and that other then
+// has a quorum without a further wait. It returns the last fence.
 func (k *keyspace) requireHeals(healer, other release, last uint64) uint64 {
 	k.t.Helper()
 	holder := k.startJob(healer, "--wait", k.twoWaits().String())
@@ -45,7 +46,8 @@ func TestReleasesHealEachOthersRestartsBesideADeadNode(t *testing.T) {
 	})
 }
 
-// This release marks the claim of a server whose address it does not find in the roster. Beside a dead node it never ends that one's wait.
+// This release marks the claim of a server whose address it does not find in the roster. Beside a
+// dead node it never ends that one's wait.
 func (r release) writesNewcomers() bool { return r.revision == "a034721" }
 
 func TestANewcomerInTheRosterOfAReleaseIsHealedBesideADeadNode(t *testing.T) {
@@ -71,7 +73,8 @@ func TestANewcomerInTheRosterOfAReleaseIsHealedBesideADeadNode(t *testing.T) {
 	})
 }
 
-// hasNewcomer returns whether a server's roster has that entry. Its records end with their entry, and stand between a header and a checksum.
+// hasNewcomer returns whether a server's roster has that entry. Its records end with their entry,
+// and stand between a header and a checksum.
 func (k *keyspace) hasNewcomer(node int) bool {
 	const newcomer = 3
 	words := strings.Fields(k.Server(node).Client().HGet(k.t.Context(), stateKey, rosterField).Val())

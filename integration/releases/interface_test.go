@@ -83,7 +83,8 @@ var (
 	flagInHelp     = regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[\w-]+)( \S+)?  .*?(?:\(default (\S+)\))?$`)
 )
 
-// commandLine lists a command and its subcommands with their flags, shorthands and defaults, as --help shows them.
+// commandLine lists a command and its subcommands with their flags, shorthands and defaults, as
+// --help shows them.
 func commandLine(t testing.TB, r release, words ...string) []string {
 	name := strings.Join(append([]string{"redlock"}, words...), " ")
 	help := output(t, buildDir, r.command(t), append(words, "--help")...)

@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What was released is spelt out here, so that a change of the library's constants does not change the tests.
+// What was released is spelt out here, so that a change of the library's constants does not change
+// the tests.
 const (
 	stateKey = "lock:redlock:node"
 	stripes  = 1024
@@ -43,7 +44,8 @@ type keyspace struct {
 	byName               bool // commands list the servers as localhost
 }
 
-// newKeyspace starts five servers. It first builds the commands of the clients, so that no test waits for them under a lock.
+// newKeyspace starts five servers. It first builds the commands of the clients, so that no test
+// waits for them under a lock.
 func newKeyspace(t *testing.T, clients ...release) *keyspace {
 	return newKeyspaceOf(t, 5, nil, clients...)
 }
@@ -119,8 +121,8 @@ func (k *keyspace) requireRefused(r release, code int, flags ...string) string {
 	return got.stderr
 }
 
-// advanceCounters puts the fence counters that are in use an hour ahead. Otherwise the clock would make fences rise even for a client
-// that lost them, or reads other ones.
+// advanceCounters puts the fence counters that are in use an hour ahead. Otherwise the clock would
+// make fences rise even for a client that lost them, or reads other ones.
 func (k *keyspace) advanceCounters() (to uint64) {
 	to = uint64(time.Now().Add(time.Hour).UnixMicro())
 	counters := map[string]any{}

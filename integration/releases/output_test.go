@@ -108,7 +108,8 @@ type drillOutput struct {
 	history string // a path
 }
 
-// drill returns what a release writes about the crash of an embedded node. The verdict is a matter for the command's own tests.
+// drill returns what a release writes about the crash of an embedded node. The verdict is a matter
+// for the command's own tests.
 func drill(t *testing.T, r release) drillOutput {
 	base := buildOnce(t, r.revision+"/drill", func() string {
 		base := filepath.Join(buildDir, r.revision+"-drill")

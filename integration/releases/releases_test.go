@@ -17,13 +17,15 @@ var releases = []release{
 	{revision: "ddde204", format: 2},
 }
 
-// currentFormat is the stored format of this checkout. Releases with the same one run beside it; an older one is migrated.
+// currentFormat is the stored format of this checkout. Releases with the same one run beside it; an
+// older one is migrated.
 const currentFormat = 2
 
 type release struct {
 	revision string // a commit or tag
 	format   int    // of its markers: redlock/1, ...
-	// exceptions are what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see docs/upgrading.md.
+	// exceptions are what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept
+	// words it; see docs/upgrading.md.
 	exceptions []string
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// In this field, one release counts the full resynchronizations of a master. It takes a further one for a fail-back.
+// In this field, one release counts the full resynchronizations of a master. It takes a further one
+// for a fail-back.
 const resyncsField = "resyncs"
 
 func (r release) countsResyncs() bool { return r.revision == "a034721" }

@@ -38,7 +38,8 @@ func TestAnUpgradeWritesTheRosterWithoutAPause(t *testing.T) {
 	})
 }
 
-// Each release in turn is alone while servers restart and get their votes back. Then the other one joins it, and a further server restarts.
+// Each release in turn is alone while servers restart and get their votes back. Then the other one
+// joins it, and a further server restarts.
 func TestReleasesWithAndWithoutARosterHealRestartsForEachOther(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes six waits")

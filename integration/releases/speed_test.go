@@ -15,8 +15,9 @@ import (
 // workloads are the flags of testdata/load.
 var workloads = []string{"-callers=1", "-callers=8", "-callers=256", "-callers=64 -do", "-first"}
 
-// BenchmarkAgainstRelease compares the uncontended throughput of this checkout with that of $RELEASE, by default the latest, on the same
-// servers. An iteration is one turn for each. With RELEASE=checkout it shows the machine's noise.
+// BenchmarkAgainstRelease compares the uncontended throughput of this checkout with that of
+// $RELEASE, by default the latest, on the same servers. An iteration is one turn for each. With
+// RELEASE=checkout it shows the machine's noise.
 func BenchmarkAgainstRelease(b *testing.B) {
 	old := release{revision: cmp.Or(os.Getenv("RELEASE"), releases[len(releases)-1].revision)}
 	for _, n := range []int{5, 1} {
@@ -33,7 +34,8 @@ func BenchmarkAgainstRelease(b *testing.B) {
 // load runs a build of testdata/load, and returns its pairs per second.
 type load func(b *testing.B, flags []string) float64
 
-// newLoad prepares a key prefix for one build. Two builds cannot share one, because their formats may differ.
+// newLoad prepares a key prefix for one build. Two builds cannot share one, because their formats
+// may differ.
 func newLoad(b *testing.B, nodes []string, r release, prefix string) load {
 	program := r.program(b, "load")
 	if slices.Contains(commandLine(b, r), "redlock init") {

@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// urlsInZone returns the nodes as a client in one of three zones has them: those of the other zones are 10 ms away.
+// urlsInZone returns the nodes as a client in one of three zones has them: those of the other zones
+// are 10 ms away.
 func (k *keyspace) urlsInZone(zone int) []string {
 	urls := k.URLs()
 	for i, s := range k.All() {

@@ -17,7 +17,8 @@ const (
 	QueueCommands   = "+zadd +zrange +zrem"
 )
 
-// LeastUser gives each server the user redlock with these commands and no others, and returns its URLs.
+// LeastUser gives each server the user redlock with these commands and no others, and returns its
+// URLs.
 func (r *Rig) LeastUser(commands string) (urls []string) {
 	r.t.Helper()
 	rules := []string{"reset", "on", ">" + LeastPassword, LeastKeys}
@@ -31,5 +32,6 @@ func (r *Rig) LeastUser(commands string) (urls []string) {
 	return urls
 }
 
-// HasChannelRights returns whether users need permissions for channels. Before Redis 6.2, a rule for them is an error.
+// HasChannelRights returns whether users need permissions for channels. Before Redis 6.2, a rule
+// for them is an error.
 func (r *Rig) HasChannelRights() bool { return r.Server(0).RedisVersion() >= 602 }

@@ -35,8 +35,9 @@ func (r *Rig) checkKeys() {
 	r.Gone()
 }
 
-// Gone requires that every key expires or is deleted within the time that an undo may take. A deletion that comes late is a matter of
-// timing. A key that outlasts that time and is never deleted fails the test for good. With a shorter TTL, only Released shows a deletion.
+// Gone requires that every key expires or is deleted within the time that an undo may take. A
+// deletion that comes late is a matter of timing. A key that outlasts that time and is never
+// deleted fails the test for good. With a shorter TTL, only Released shows a deletion.
 func (r *Rig) Gone() {
 	r.t.Helper()
 	began := time.Now()
@@ -46,8 +47,8 @@ func (r *Rig) Gone() {
 	}
 }
 
-// Released requires that every key is deleted. It takes their expiry away first, so that it can wait for a busy machine without
-// mistaking a key that ran out for one that was released.
+// Released requires that every key is deleted. It takes their expiry away first, so that it can
+// wait for a busy machine without mistaking a key that ran out for one that was released.
 func (r *Rig) Released() {
 	r.t.Helper()
 	found := r.NoKeys()
@@ -88,8 +89,9 @@ func (r *Rig) NoKeys() (found error) {
 	return found
 }
 
-// KeysOn returns the keys on one server, without its state and its queues. A call that one node denied may get the lock from the others;
-// it then stays in that node's queue until the next release there. The notes of ExtendFor are left out too: they expire within seconds.
+// KeysOn returns the keys on one server, without its state and its queues. A call that one node
+// denied may get the lock from the others; it then stays in that node's queue until the next
+// release there. The notes of ExtendFor are left out too: they expire within seconds.
 func (r *Rig) KeysOn(i int) ([]string, error) {
 	keys, err := r.Server(i).Client().Keys(bg, "*").Result()
 	return slices.DeleteFunc(keys, func(key string) bool {
@@ -104,7 +106,8 @@ func checkGoroutines(t *testing.T, before map[string]string) {
 	}
 }
 
-// strays returns an error with the stacks of the goroutines that did not run before, if there are any.
+// strays returns an error with the stacks of the goroutines that did not run before, if there are
+// any.
 func strays(before map[string]string) (found error) {
 	for id, stack := range goroutines() {
 		if _, old := before[id]; !old && !ofServers.MatchString(stack) {

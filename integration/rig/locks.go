@@ -19,7 +19,8 @@ func MustLock(t *testing.T, p *redlock.Pool, opts ...redlock.LockOption) *redloc
 	return MustAcquire(t, p, "a", opts...)
 }
 
-// MustAcquire waits for a lock. If it gets none within a minute, the test fails with each node's reason.
+// MustAcquire waits for a lock. If it gets none within a minute, the test fails with each node's
+// reason.
 func MustAcquire(t *testing.T, p *redlock.Pool, resource string, opts ...redlock.LockOption) *redlock.Lock {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(bg, time.Minute)
@@ -29,8 +30,8 @@ func MustAcquire(t *testing.T, p *redlock.Pool, resource string, opts ...redlock
 	return l
 }
 
-// LockManyAtOnce has enough callers lock and unlock at the same time for the pool to send bulk calls. It checks that the fencing tokens of each
-// resource rise, and returns the number of locks.
+// LockManyAtOnce has enough callers lock and unlock at the same time for the pool to send bulk
+// calls. It checks that the fencing tokens of each resource rise, and returns the number of locks.
 func LockManyAtOnce(t *testing.T, p *redlock.Pool) (locks int) {
 	const callers, each = 100, 10
 	var wg sync.WaitGroup
@@ -107,8 +108,8 @@ func AwaitRenewals(t *testing.T, p *redlock.Pool, k uint64) {
 	Until(t, fmt.Sprint(k, " more renewals"), func() bool { return p.Stats().Renewed >= want })
 }
 
-// Deadline returns the lock's deadline, or known if that is later. If the process is held up inside ValidUntil, its result is early by as
-// much. So Deadline takes the latest of several readings.
+// Deadline returns the lock's deadline, or known if that is later. If the process is held up inside
+// ValidUntil, its result is early by as much. So Deadline takes the latest of several readings.
 func Deadline(l *redlock.Lock, known time.Time) time.Time {
 	for range 20 {
 		if until := l.ValidUntil(); until.After(known) {
@@ -118,8 +119,9 @@ func Deadline(l *redlock.Lock, known time.Time) time.Time {
 	return known
 }
 
-// AwaitLoss waits for a loss that nothing can avert any more. It returns how long after the deadline the library reported it. It calls no
-// method that would itself find the lock lost: the library must report the loss unasked.
+// AwaitLoss waits for a loss that nothing can avert any more. It returns how long after the
+// deadline the library reported it. It calls no method that would itself find the lock lost: the
+// library must report the loss unasked.
 func AwaitLoss(t *testing.T, l *redlock.Lock) (late time.Duration) {
 	t.Helper()
 	began, until := time.Now(), Deadline(l, time.Time{})

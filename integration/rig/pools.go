@@ -15,10 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Guard is the restart guard of the tests that wait for one. It is their TTL too: no lock that a server forgot may live longer.
+// Guard is the restart guard of the tests that wait for one. It is their TTL too: no lock that a
+// server forgot may live longer.
 const Guard = 2 * time.Second
 
-// Pool returns a pool of all servers. It is closed with the test. The test's first pool finds the servers initialized.
+// Pool returns a pool of all servers. It is closed with the test. The test's first pool finds the
+// servers initialized.
 func (r *Rig) Pool(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	return r.PoolOf(r.URLs(), opts...)
@@ -52,7 +54,8 @@ func (r *Rig) WarmPoolOf(urls []string, opts ...redlock.Option) *redlock.Pool {
 	return p
 }
 
-// Open is like PoolOf, but leaves the servers as they are: empty ones have no vote until the guard is over.
+// Open is like PoolOf, but leaves the servers as they are: empty ones have no vote until the guard
+// is over.
 func (r *Rig) Open(urls []string, opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	return r.newPool(func(opts ...redlock.Option) (*redlock.Pool, error) { return redlock.Open(urls, opts...) }, opts)
@@ -64,7 +67,8 @@ func (r *Rig) Guarded(urls []string, opts ...redlock.Option) *redlock.Pool {
 	return r.Open(urls, append([]redlock.Option{redlock.WithTTL(Guard), redlock.WithRestartGuard(Guard)}, opts...)...)
 }
 
-// SteadyPool returns a guarded pool once every server has a vote in it. The test's first pool finds the servers as Init leaves them.
+// SteadyPool returns a guarded pool once every server has a vote in it. The test's first pool finds
+// the servers as Init leaves them.
 func (r *Rig) SteadyPool(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	if !r.inUse {
@@ -75,8 +79,8 @@ func (r *Rig) SteadyPool(opts ...redlock.Option) *redlock.Pool {
 	return p
 }
 
-// newPool changes two defaults. The servers have no replicas. And unless the test is Timed, the node timeout is up to two seconds, as
-// far as the pool's TTL allows.
+// newPool changes two defaults. The servers have no replicas. And unless the test is Timed, the
+// node timeout is up to two seconds, as far as the pool's TTL allows.
 func (r *Rig) newPool(open func(...redlock.Option) (*redlock.Pool, error), opts []redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	opts = append([]redlock.Option{redlock.WithFailover(0)}, opts...)
@@ -112,7 +116,8 @@ func (r *Rig) Init() {
 	require.NoError(r.t, voters.Init(bg, r.Clients(), "lock:"))
 }
 
-// InitOnce lets the servers vote at once, unless the test has had a client: from then on, a server that forgets must wait.
+// InitOnce lets the servers vote at once, unless the test has had a client: from then on, a server
+// that forgets must wait.
 func (r *Rig) InitOnce() {
 	r.t.Helper()
 	if !r.inUse {
@@ -121,8 +126,8 @@ func (r *Rig) InitOnce() {
 	}
 }
 
-// MarkCleared writes the marker of `redlock init` where there is none, for the default prefix and the empty one. Unlike init it accepts keys
-// that a test has planted, and fixes no number of nodes.
+// MarkCleared writes the marker of `redlock init` where there is none, for the default prefix and
+// the empty one. Unlike init it accepts keys that a test has planted, and fixes no number of nodes.
 func MarkCleared(t *testing.T, clients []*redis.Client) {
 	t.Helper()
 	for _, c := range clients {
@@ -146,7 +151,8 @@ func Warm(t *testing.T, p *redlock.Pool) {
 	Eventually(t, "every node is connected", func() error { return Connect(p) })
 }
 
-// Connect makes every node of a pool answer an acquire and a release. Afterwards no request is under way.
+// Connect makes every node of a pool answer an acquire and a release. Afterwards no request is
+// under way.
 func Connect(p *redlock.Pool) error {
 	before := p.Stats().Nodes
 	answered := func(k uint64) error {

@@ -1,8 +1,10 @@
-// Package rig sets up a test of the library on five real servers of its own, and checks that the test leaves no key and no goroutine
-// behind. It serves the suites that script one fault at a time; test files import it with a dot.
+// Package rig sets up a test of the library on five real servers of its own, and checks that the
+// test leaves no key and no goroutine behind. It serves the suites that script one fault at a time;
+// test files import it with a dot.
 //
-// The servers are of the kind that REDLOCK_TEST_PROVIDER names, or else of the first kind available. Tests that use a rig must not run in
-// parallel, because it takes every new goroutine for the test's.
+// The servers are of the kind that REDLOCK_TEST_PROVIDER names, or else of the first kind
+// available. Tests that use a rig must not run in parallel, because it takes every new goroutine
+// for the test's.
 package rig
 
 import (
@@ -41,7 +43,8 @@ type Trait int
 const (
 	// Slow tests take too long for go test -short.
 	Slow Trait = iota
-	// Timed tests are about timeouts or speed. Their pools have the default node timeout, and go test -short skips them.
+	// Timed tests are about timeouts or speed. Their pools have the default node timeout, and go
+	// test -short skips them.
 	Timed
 	// Processes is for claims about the server program alone, which a container would only repeat
 	// or obscure.
@@ -69,7 +72,8 @@ func NewRigWith(t *testing.T, opts []servers.Option, traits ...Trait) *Rig {
 	before := goroutines()
 	t.Cleanup(func() {
 		defer checkGoroutines(t, before)
-		// Close also if a check below ends this function: an open pool would look like a second leak.
+		// Close also if a check below ends this function: an open pool would look like a second
+		// leak.
 		defer r.close()
 		r.checkKeys()
 	})
@@ -101,7 +105,8 @@ func SkipIfShort(t *testing.T) {
 	}
 }
 
-// AtEnd makes f run when the test ends, after the check for keys. Like deferred calls, such functions run in reverse order.
+// AtEnd makes f run when the test ends, after the check for keys. Like deferred calls, such
+// functions run in reverse order.
 func (r *Rig) AtEnd(f func()) { r.closers = append(r.closers, f) }
 
 func (r *Rig) close() {

@@ -18,12 +18,13 @@ const (
 	NodeTimeout = 250 * time.Millisecond // the default
 	// Slack is how long a quiet machine may take to run a goroutine that is due.
 	Slack = 100 * time.Millisecond
-	// Patience is for all that must happen, however busy the machine is. It is less than the default TTL.
+	// Patience is for all that must happen, however busy the machine is. It is less than the
+	// default TTL.
 	Patience = 20 * time.Second
 )
 
-// Eventually calls ask until that returns nil. If that outlasts Patience, it fails the test with ask's last error. So ask must not return a
-// broken safety property: it fails t itself for that.
+// Eventually calls ask until that returns nil. If that outlasts Patience, it fails the test with
+// ask's last error. So ask must not return a broken safety property: it fails t itself for that.
 func Eventually(t *testing.T, what string, ask func() error) {
 	t.Helper()
 	if err := poll(Patience, ask); err != nil {
@@ -54,7 +55,8 @@ func Throughout(t *testing.T, d time.Duration, ask func() error) {
 // pause is the time between two calls of a function that asks.
 const pause = 10 * time.Millisecond
 
-// poll calls ask until that returns nil, or has been called after the bound. It returns the last result.
+// poll calls ask until that returns nil, or has been called after the bound. It returns the last
+// result.
 func poll(bound time.Duration, ask func() error) error {
 	for deadline := time.Now().Add(bound); ; time.Sleep(pause) {
 		last := !time.Now().Before(deadline)
@@ -80,8 +82,8 @@ func Contains(text, part string) error {
 	return nil
 }
 
-// OnTime checks an upper bound on a duration, as a matter of timing. go test -short has to pass on a busy machine, so it allows five
-// seconds more.
+// OnTime checks an upper bound on a duration, as a matter of timing. go test -short has to pass on
+// a busy machine, so it allows five seconds more.
 func OnTime(t *testing.T, took, bound time.Duration, what string) {
 	t.Helper()
 	if testing.Short() {
@@ -90,7 +92,8 @@ func OnTime(t *testing.T, took, bound time.Duration, what string) {
 	assert.LessOrEqual(timing.Sensitive(t), took, bound, what)
 }
 
-// Within is OnTime for the duration of f. It adds Slack to the bound, and the time for which the machine held this process up.
+// Within is OnTime for the duration of f. It adds Slack to the bound, and the time for which the
+// machine held this process up.
 func Within(t *testing.T, bound time.Duration, what string, f func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(bg)
@@ -115,8 +118,8 @@ func heldUp(ctx context.Context) (sum time.Duration) {
 	return sum
 }
 
-// IfSlow returns t for an assertion about err. It marks a failure as a matter of timing if err says that nodes were too slow, and so never
-// if the call has succeeded.
+// IfSlow returns t for an assertion about err. It marks a failure as a matter of timing if err says
+// that nodes were too slow, and so never if the call has succeeded.
 func IfSlow(t testing.TB, err error) testing.TB {
 	var lost *redlock.LostError
 	if errors.As(err, &lost) {

@@ -46,7 +46,8 @@ func StartWaiter(t *testing.T, p *redlock.Pool, opts ...redlock.LockOption) *Wai
 	return w
 }
 
-// Takes unlocks l, and checks that the waiter gets the lock within bound. It returns how long that took.
+// Takes unlocks l, and checks that the waiter gets the lock within bound. It returns how long that
+// took.
 func (w *Waiter) Takes(l *redlock.Lock, bound time.Duration) time.Duration {
 	w.t.Helper()
 	began := time.Now()
@@ -54,7 +55,8 @@ func (w *Waiter) Takes(l *redlock.Lock, bound time.Duration) time.Duration {
 	return w.Gets(began, bound)
 }
 
-// Gets checks that the waiter gets the lock within bound of the given time, and gives it back. It returns how long that took.
+// Gets checks that the waiter gets the lock within bound of the given time, and gives it back. It
+// returns how long that took.
 func (w *Waiter) Gets(began time.Time, bound time.Duration) time.Duration {
 	w.t.Helper()
 	select {
@@ -68,7 +70,8 @@ func (w *Waiter) Gets(began time.Time, bound time.Duration) time.Duration {
 	return w.At.Sub(began)
 }
 
-// AwaitSubscribers waits until n pools are subscribed to every server for the messages that announce their turn.
+// AwaitSubscribers waits until n pools are subscribed to every server for the messages that
+// announce their turn.
 func (r *Rig) AwaitSubscribers(n int) {
 	r.t.Helper()
 	Eventually(r.t, fmt.Sprint(n, " subscribed to every server"), func() error {
@@ -81,8 +84,8 @@ func (r *Rig) AwaitSubscribers(n int) {
 	})
 }
 
-// AwaitQueued waits until n pools are in the queues of at least so many servers. A server that was slow to answer a new pool may not have it
-// in its queue.
+// AwaitQueued waits until n pools are in the queues of at least so many servers. A server that was
+// slow to answer a new pool may not have it in its queue.
 func (r *Rig) AwaitQueued(n int64, servers int) {
 	r.t.Helper()
 	Until(r.t, fmt.Sprint(n, " in ", servers, " queues"), func() bool {

@@ -2,9 +2,11 @@
 //
 //	runner [flags] DIR[:PATTERN]...
 //
-// Each argument is one process of the test binary of the package in DIR, with PATTERN as its -test.run.
+// Each argument is one process of the test binary of the package in DIR, with PATTERN as its
+// -test.run.
 //
-// A test whose failures were all marked by internal/testkit/timing is tried once more at the end, alone. Every other failure is final.
+// A test whose failures were all marked by internal/testkit/timing is tried once more at the end,
+// alone. Every other failure is final.
 package main
 
 import (

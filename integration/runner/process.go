@@ -36,7 +36,8 @@ type outcome struct {
 // line is a line of output, with the top-level test that printed it; "" if none did.
 type line struct{ test, text string }
 
-// firstTry runs a selection so that marked failures are reported to us, and only the others fail the process.
+// firstTry runs a selection so that marked failures are reported to us, and only the others fail
+// the process.
 func (r *runner) firstTry(s selection) outcome {
 	report, err := os.CreateTemp("", "redlock-timing-")
 	if err != nil {

@@ -45,7 +45,8 @@ func (r *runner) run(selections []string) error {
 	}
 	_ = running.Wait()
 
-	// 2. The tests that were only late, alone. A process that failed gets no second try: a crash may belong to any of its tests.
+	// 2. The tests that were only late, alone. A process that failed gets no second try: a crash
+	// may belong to any of its tests.
 	var retried []string
 	for _, o := range slices.Clone(r.outcomes) {
 		for _, test := range o.tests(late) {

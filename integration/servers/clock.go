@@ -13,13 +13,14 @@ import (
 	"time"
 )
 
-// Clocks that a test can set. A process gets a library that replaces the C library's
-// clock; a file tells that library which time to show. The redis-server in a container cannot get one.
+// Clocks that a test can set. A process gets a library that replaces the C library's clock; a file
+// tells that library which time to show. The redis-server in a container cannot get one.
 
 //go:embed clockshim.c
 var clockShim []byte
 
-// clockMissing returns nil if processes can have their own clocks here, and otherwise an error that says why not.
+// clockMissing returns nil if processes can have their own clocks here, and otherwise an error that
+// says why not.
 func clockMissing() error {
 	if runtime.GOOS != "linux" {
 		return fmt.Errorf("a clock of its own (WithClock) needs LD_PRELOAD as on Linux, not %s", runtime.GOOS)
@@ -30,8 +31,8 @@ func clockMissing() error {
 	return nil
 }
 
-// requireClock skips the test if the servers cannot have their own clocks. With CI=true it fails the test instead:
-// there, everything must be tested.
+// requireClock skips the test if the servers cannot have their own clocks. With CI=true it fails
+// the test instead: there, everything must be tested.
 func requireClock(t testing.TB) {
 	t.Helper()
 	switch err := clockMissing(); {
@@ -55,7 +56,8 @@ func buildShim(dir string) (string, error) {
 	return library, nil
 }
 
-// processClock controls the clock of one process. It outlives the process, as a machine's clock does.
+// processClock controls the clock of one process. It outlives the process, as a machine's clock
+// does.
 type processClock struct {
 	library, path string // set by newProcessClock, then read-only
 
@@ -85,7 +87,8 @@ func (c *processClock) rate(share float64) error {
 	return c.write()
 }
 
-// write never shows the process a half-written state: the process does not use the file while its version is odd.
+// write never shows the process a half-written state: the process does not use the file while its
+// version is odd.
 func (c *processClock) write() error {
 	file, err := os.OpenFile(c.path, os.O_WRONLY, 0)
 	if err != nil {

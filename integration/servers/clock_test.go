@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ahead returns bounds on how far the server's clock is ahead of this machine's. They are a round trip apart.
+// ahead returns bounds on how far the server's clock is ahead of this machine's. They are a round
+// trip apart.
 func ahead(t *testing.T, s *Server) (least, most time.Duration) {
 	t.Helper()
 	asked := time.Now()

@@ -32,7 +32,8 @@ type ClusterSpec struct {
 	Cuts bool
 }
 
-// Cluster is a Redis Cluster of processes. A method that cannot do its work fails the test and ends the calling goroutine.
+// Cluster is a Redis Cluster of processes. A method that cannot do its work fails the test and ends
+// the calling goroutine.
 type Cluster struct {
 	// Set by StartCluster, then read-only.
 	t       testing.TB
@@ -43,8 +44,8 @@ type Cluster struct {
 	members []*Member
 }
 
-// Member is one server of a cluster. After [Server.Restart] it has its identity and its slots, but no data. [Server.Client] reaches it
-// without TLS and through every cut.
+// Member is one server of a cluster. After [Server.Restart] it has its identity and its slots, but
+// no data. [Server.Client] reaches it without TLS and through every cut.
 type Member struct {
 	*Server
 	cluster *Cluster
@@ -61,8 +62,8 @@ func WithUser(name, password, rule string) Option {
 	return WithArgs(append([]string{"--user", name, "on", ">" + password}, strings.Fields(rule)...)...)
 }
 
-// StartCluster starts an empty cluster and returns once it is whole, after about three seconds. It ends with the test. See
-// [NeedsClusters] for when the test is skipped.
+// StartCluster starts an empty cluster and returns once it is whole, after about three seconds. It
+// ends with the test. See [NeedsClusters] for when the test is skipped.
 func StartCluster(t testing.TB, spec ClusterSpec, opts ...Option) *Cluster {
 	t.Helper()
 	NeedsClusters(t)
@@ -140,8 +141,9 @@ func (c *Cluster) reservePort() int {
 	return port
 }
 
-// form makes the first members masters and the others their replicas. The masters get the highest epochs: a replica announces its
-// master's, and Valkey may ignore that for good if it is lower than the one that the member had before.
+// form makes the first members masters and the others their replicas. The masters get the highest
+// epochs: a replica announces its master's, and Valkey may ignore that for good if it is lower than
+// the one that the member had before.
 func (c *Cluster) form() {
 	c.t.Helper()
 	n := c.spec.Shards
@@ -170,7 +172,8 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// URL returns the cluster's URL, with all members as seeds and with the password, if there is one. votes of 0 is left out.
+// URL returns the cluster's URL, with all members as seeds and with the password, if there is one.
+// votes of 0 is left out.
 func (c *Cluster) URL(votes int) string {
 	addrs := c.Addrs()
 	u := url.URL{Scheme: "redis+cluster", Host: addrs[0]}

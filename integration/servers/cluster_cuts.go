@@ -20,8 +20,8 @@ const (
 // clientSource is the address from which clients dial. Each member dials from one of its own.
 const clientSource = "127.0.0.1"
 
-// switchboard carries all traffic of a cluster. It knows both ends of a connection, so a cut works in both directions. A proxy in front
-// of one server would let that server's own connections pass.
+// switchboard carries all traffic of a cluster. It knows both ends of a connection, so a cut works
+// in both directions. A proxy in front of one server would let that server's own connections pass.
 type switchboard struct {
 	t testing.TB
 

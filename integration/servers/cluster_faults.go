@@ -15,7 +15,8 @@ const (
 	Takeover FailoverMode = "TAKEOVER" // without anybody; works on a replica that is cut off
 )
 
-// Failover tells a replica to become the master. It does not wait for that: see [Cluster.AwaitMaster].
+// Failover tells a replica to become the master. It does not wait for that: see
+// [Cluster.AwaitMaster].
 func (m *Member) Failover(mode FailoverMode) {
 	m.t.Helper()
 	args := []any{"CLUSTER", "FAILOVER"}
@@ -25,7 +26,8 @@ func (m *Member) Failover(mode FailoverMode) {
 	m.do(args...)
 }
 
-// Retire kills the member for good. Nobody sends CLUSTER FORGET, so it stays in CLUSTER NODES. The cluster is whole again once it has no slots.
+// Retire kills the member for good. Nobody sends CLUSTER FORGET, so it stays in CLUSTER NODES. The
+// cluster is whole again once it has no slots.
 func (m *Member) Retire() {
 	m.t.Helper()
 	m.retired.Store(true)
@@ -38,10 +40,12 @@ func (m *Member) Flush() {
 	m.do("FLUSHALL")
 }
 
-// CutOff silently drops the bus and replication traffic between this member and all others. Clients still reach it. It needs Cuts.
+// CutOff silently drops the bus and replication traffic between this member and all others. Clients
+// still reach it. It needs Cuts.
 func (m *Member) CutOff() { m.board().cut(m.source, fromMembers) }
 
-// CutOffClients silently drops the traffic between this member and clients. Other members still reach it. It needs Cuts.
+// CutOffClients silently drops the traffic between this member and clients. Other members still
+// reach it. It needs Cuts.
 func (m *Member) CutOffClients() { m.board().cut(m.source, fromClients) }
 
 // Rejoin ends all cuts of this member. Connections that have lost bytes are closed.
@@ -123,12 +127,14 @@ func (g *Migration) Abandon() {
 	g.to.do("CLUSTER", "SETSLOT", g.slot, "STABLE")
 }
 
-// CanMigrateAtomically returns whether the servers have atomic slot migration: Valkey from 9.0, Redis from 8.4.
+// CanMigrateAtomically returns whether the servers have atomic slot migration: Valkey from 9.0,
+// Redis from 8.4.
 func (c *Cluster) CanMigrateAtomically() bool {
 	return c.members[0].has("cluster|migrateslots") || c.members[0].has("cluster|migration")
 }
 
-// MigrateAtomically moves a slot to another master by atomic slot migration, and returns once that master owns it.
+// MigrateAtomically moves a slot to another master by atomic slot migration, and returns once that
+// master owns it.
 func (c *Cluster) MigrateAtomically(slot int, to *Member) {
 	c.t.Helper()
 	from := c.Master(slot)

@@ -20,7 +20,8 @@ type entry struct {
 	slots  []string // ranges, single slots, and migrations in brackets
 }
 
-// Owner returns the master of a slot: of all that a running member names, the one with the highest epoch. It may be dead, or nil.
+// Owner returns the master of a slot: of all that a running member names, the one with the highest
+// epoch. It may be dead, or nil.
 func (c *Cluster) Owner(slot int) (owner *Member) {
 	epoch := -1
 	for _, m := range c.members {
@@ -66,7 +67,8 @@ func (c *Cluster) AwaitMaster(slot int, old *Member) *Member {
 	return next
 }
 
-// AwaitWhole waits until all members run, except retired ones, agree on roles and slots and suspect nobody, and all replicas have their data.
+// AwaitWhole waits until all members run, except retired ones, agree on roles and slots and suspect
+// nobody, and all replicas have their data.
 func (c *Cluster) AwaitWhole() {
 	c.t.Helper()
 	c.await("the cluster is whole", func() error {
@@ -123,8 +125,8 @@ func (m *Member) serving() error {
 	return err
 }
 
-// introduce makes each member meet those that it does not know, and returns nil if there are none. Gossip would take seconds, and a
-// handshake that has timed out is not repeated.
+// introduce makes each member meet those that it does not know, and returns nil if there are none.
+// Gossip would take seconds, and a handshake that has timed out is not repeated.
 func (c *Cluster) introduce() (unmet error) {
 	for _, m := range c.members {
 		view, err := m.view()
@@ -175,7 +177,8 @@ func (e entry) owns(slot int) bool {
 	})
 }
 
-// await asks until the answer is nil. Each question goes to many servers, so it asks only ten times a second, as often as they act.
+// await asks until the answer is nil. Each question goes to many servers, so it asks only ten times
+// a second, as often as they act.
 func (c *Cluster) await(what string, ask func() error) {
 	c.t.Helper()
 	deadline := time.Now().Add(faultTimeout + 4*c.spec.NodeTimeout)

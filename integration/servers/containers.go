@@ -41,8 +41,8 @@ type engine struct {
 	client   client.APIClient
 }
 
-// containerNode is a redis-server in its own container, published on a port of the host. We choose that port: the
-// engine would choose another one at every start.
+// containerNode is a redis-server in its own container, published on a port of the host. We choose
+// that port: the engine would choose another one at every start.
 type containerNode struct {
 	// Set by startContainers, then read-only.
 	engine engine
@@ -228,8 +228,9 @@ func (c *containerNode) addr() string { return net.JoinHostPort(c.host, strconv.
 
 func (c *containerNode) socket() string { return "" }
 
-// up starts the container again, with its data on disk. To lose that data, it replaces the container by a new one: even without
-// persistence, a replica stores its master's dump. A Sentinel has no data, and keeps its configuration.
+// up starts the container again, with its data on disk. To lose that data, it replaces the
+// container by a new one: even without persistence, a replica stores its master's dump. A Sentinel
+// has no data, and keeps its configuration.
 func (c *containerNode) up(ctx context.Context, keepData bool) error {
 	if keepData || c.cfg.sentinel {
 		return untilPortFree(ctx, func(ctx context.Context) error {

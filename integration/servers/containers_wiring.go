@@ -10,7 +10,8 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// wiring says on which networks a server's container belongs. It outlives the container, which a restart may replace.
+// wiring says on which networks a server's container belongs. It outlives the container, which a
+// restart may replace.
 type wiring struct {
 	home         []string   // the networks on which the engine starts it
 	peerIP       netip.Addr // on the network of its peers, if it has one
@@ -86,7 +87,8 @@ func (c *containerNode) wantedNetworks() []string {
 	return append(slices.Clone(c.wiring.home), c.cfg.peers.name)
 }
 
-// connect puts the container on a network. On the network of its peers it always has the same address.
+// connect puts the container on a network. On the network of its peers it always has the same
+// address.
 func (c *containerNode) connect(ctx context.Context, name string) error {
 	opts := client.NetworkConnectOptions{Container: c.id()}
 	if c.cfg.peers != nil && name == c.cfg.peers.name {

@@ -64,7 +64,8 @@ func TestCrashVictim(t *testing.T) {
 	<-t.Context().Done()
 }
 
-// gone returns nil if the process does not run. A zombie does not run: its parent has only not waited for it yet.
+// gone returns nil if the process does not run. A zombie does not run: its parent has only not
+// waited for it yet.
 func gone(pid int) error {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if errors.Is(err, os.ErrNotExist) {
@@ -76,7 +77,8 @@ func gone(pid int) error {
 	return errors.Join(err, fmt.Errorf("process %d is still there", pid))
 }
 
-// The child would otherwise go on writing to the data directory, while that is removed or the next run uses it.
+// The child would otherwise go on writing to the data directory, while that is removed or the next
+// run uses it.
 func TestAServerThatIsKilledTakesItsChildAlong(t *testing.T) {
 	server := Start(t, 1, WithProvider(NeedsProcesses(t)), WithArgs("--rdb-key-save-delay", "10000000")).Server(0)
 	require.NoError(t, server.Client().Set(t.Context(), "slow to save", "v", 0).Err())

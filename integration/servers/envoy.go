@@ -17,8 +17,8 @@ import (
 )
 
 // ImitateEnvoy returns the address of a proxy that shards as Envoy 1.37 does. SCRIPT goes to all
-// shards, and any other command to that of its first key. The proxy answers TIME by itself, with the
-// microseconds since 1970 as the second number. It ends with the test.
+// shards, and any other command to that of its first key. The proxy answers TIME by itself, with
+// the microseconds since 1970 as the second number. It ends with the test.
 func ImitateEnvoy(t testing.TB, shards []*Server) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

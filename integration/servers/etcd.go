@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// EtcdMissing returns nil if there is an etcd binary, and otherwise an error that says what to install.
+// EtcdMissing returns nil if there is an etcd binary, and otherwise an error that says what to
+// install.
 func EtcdMissing() error {
 	if _, err := exec.LookPath("etcd"); err != nil {
 		return fmt.Errorf("etcd is not installed (apt-get install etcd-server): %w", err)
@@ -20,9 +21,9 @@ func EtcdMissing() error {
 	return nil
 }
 
-// StartEtcd starts an etcd cluster of n processes on 127.0.0.1, for comparisons, and returns their client URLs once all are healthy. They
-// end with the test. route gets the members' peer URLs, and returns those at which they are to reach each other. args are added to each
-// member's.
+// StartEtcd starts an etcd cluster of n processes on 127.0.0.1, for comparisons, and returns their
+// client URLs once all are healthy. They end with the test. route gets the members' peer URLs, and
+// returns those at which they are to reach each other. args are added to each member's.
 func StartEtcd(t testing.TB, n int, route func(peerURLs []string) []string, args ...string) []string {
 	t.Helper()
 	if err := EtcdMissing(); err != nil {

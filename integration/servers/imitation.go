@@ -17,11 +17,13 @@ import (
 	"github.com/redlock/redlock/internal/testkit/relay"
 )
 
-// Quirk is a way in which a managed service, or another server that speaks the protocol, differs from Redis.
+// Quirk is a way in which a managed service, or another server that speaks the protocol, differs
+// from Redis.
 type Quirk int
 
 const (
-	// HashSlots refuses a script whose keys, declared or not, have different hash tags, as a sharded service behind one address does.
+	// HashSlots refuses a script whose keys, declared or not, have different hash tags, as a
+	// sharded service behind one address does.
 	HashSlots Quirk = iota
 	// NoTimeInScripts refuses TIME within a script, but not from a client.
 	NoTimeInScripts
@@ -29,22 +31,27 @@ const (
 	ZeroTimeInScripts
 	// DeclaredKeys lets a script use only the keys in KEYS.
 	DeclaredKeys
-	// DeclaredKeysUnlessFlagged is DeclaredKeys for scripts whose first line lacks Dragonfly's flag allow-undeclared-keys.
+	// DeclaredKeysUnlessFlagged is DeclaredKeys for scripts whose first line lacks Dragonfly's flag
+	// allow-undeclared-keys.
 	DeclaredKeysUnlessFlagged
-	// NilGetRange answers GETRANGE of a missing key with nil instead of an empty string, as Kvrocks does.
+	// NilGetRange answers GETRANGE of a missing key with nil instead of an empty string, as Kvrocks
+	// does.
 	NilGetRange
-	// Serverless is HashSlots and NoTimeInScripts, as users have reported of ElastiCache Serverless.
+	// Serverless is HashSlots and NoTimeInScripts, as users have reported of ElastiCache
+	// Serverless.
 	Serverless
-	// NoScriptLoadWhenFull refuses SCRIPT LOAD while the server has no memory left, as Valkey 9.2 does.
+	// NoScriptLoadWhenFull refuses SCRIPT LOAD while the server has no memory left, as Valkey 9.2
+	// does.
 	NoScriptLoadWhenFull
 )
 
 const crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
 
-// Imitate returns the address of a proxy behind which the server has a quirk. It ends with the test.
+// Imitate returns the address of a proxy behind which the server has a quirk. It ends with the
+// test.
 //
-// The proxy changes only requests. It puts Lua in front of each script that intercepts the script's commands, and replaces a command whose
-// reply has to differ by a script that gives this reply.
+// The proxy changes only requests. It puts Lua in front of each script that intercepts the script's
+// commands, and replaces a command whose reply has to differ by a script that gives this reply.
 func (s *Server) Imitate(q Quirk) string {
 	s.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -64,7 +71,8 @@ type imitation struct {
 	copying sync.WaitGroup
 }
 
-// dial returns a connection to the server whose commands are rewritten. Its goroutines end when either side is closed.
+// dial returns a connection to the server whose commands are rewritten. Its goroutines end when
+// either side is closed.
 func (im *imitation) dial() (net.Conn, error) {
 	server, err := relay.To(im.server.Addr)()
 	if err != nil {

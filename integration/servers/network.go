@@ -19,8 +19,8 @@ func Proxy(t testing.TB, addr string) *redlocktest.Proxy {
 	return p
 }
 
-// Endpoint returns an address whose new connections lead to the current server, as a DNS name does. Open ones stay where they are. It ends
-// with the test.
+// Endpoint returns an address whose new connections lead to the current server, as a DNS name does.
+// Open ones stay where they are. It ends with the test.
 func Endpoint(t testing.TB, current func() *Server) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -26,8 +26,8 @@ const (
 	rdb
 )
 
-// WithProvider asks for one kind of server, whatever REDLOCK_TEST_PROVIDER says. Tests use it mostly to run on each
-// kind in [Providers].
+// WithProvider asks for one kind of server, whatever REDLOCK_TEST_PROVIDER says. Tests use it
+// mostly to run on each kind in [Providers].
 func WithProvider(p Provider) Option {
 	return func(c *config) { c.provider = p }
 }
@@ -37,48 +37,53 @@ func WithPassword(password string) Option {
 	return func(c *config) { c.password = password }
 }
 
-// WithArgs adds arguments for redis-server, such as "--maxmemory", "2mb". They override our own. Set a password by
-// [WithPassword] instead: this package must know it to talk to the server.
+// WithArgs adds arguments for redis-server, such as "--maxmemory", "2mb". They override our own.
+// Set a password by [WithPassword] instead: this package must know it to talk to the server.
 func WithArgs(args ...string) Option {
 	return func(c *config) { c.args = append(c.args, args...) }
 }
 
-// WithAOF makes the servers write an append-only file, in which RestartKeeping finds all writes that
-// were answered. The file is never synced: with "appendfsync everysec", a server keeps answered
-// writes in its memory while a sync is running, and a kill loses them.
+// WithAOF makes the servers write an append-only file, in which RestartKeeping finds all writes
+// that were answered. The file is never synced: with "appendfsync everysec", a server keeps
+// answered writes in its memory while a sync is running, and a kill loses them.
 func WithAOF() Option {
 	return func(c *config) { c.persist = aof }
 }
 
-// WithRDB lets RestartKeeping start from the last snapshot. The test takes snapshots by SAVE; the servers never take
-// one by themselves.
+// WithRDB lets RestartKeeping start from the last snapshot. The test takes snapshots by SAVE; the
+// servers never take one by themselves.
 func WithRDB() Option {
 	return func(c *config) { c.persist = rdb }
 }
 
-// WithUnixSocket makes each server listen on a unix socket too, see [Server.SocketURL]. Processes only.
+// WithUnixSocket makes each server listen on a unix socket too, see [Server.SocketURL]. Processes
+// only.
 func WithUnixSocket() Option {
 	return func(c *config) { c.unix = true }
 }
 
-// WithClock gives each server its own wall clock, see [Server.StepClock]. The server's TIME and the expiry of its keys
-// follow that clock. A restart does not reset it. For processes it needs Linux and a C compiler. Without them the test
-// is skipped; with CI=true it fails. Containers cannot have it.
+// WithClock gives each server its own wall clock, see [Server.StepClock]. The server's TIME and the
+// expiry of its keys follow that clock. A restart does not reset it. For processes it needs Linux
+// and a C compiler. Without them the test is skipped; with CI=true it fails. Containers cannot have
+// it.
 func WithClock() Option {
 	return func(c *config) { c.clock = true }
 }
 
-// WithSentinel makes the servers Redis Sentinels. Each has its own configuration file and keeps it across a restart.
+// WithSentinel makes the servers Redis Sentinels. Each has its own configuration file and keeps it
+// across a restart.
 func WithSentinel() Option {
 	return func(c *config) { c.sentinel = true }
 }
 
-// WithPeers puts the servers on a second network, on which they reach each other: see [PeerNetwork].
+// WithPeers puts the servers on a second network, on which they reach each other: see
+// [PeerNetwork].
 func WithPeers(n *PeerNetwork) Option {
 	return func(c *config) { c.peers = n }
 }
 
-// serverArgs returns the arguments of every redis-server, followed by the provider's own and the test's.
+// serverArgs returns the arguments of every redis-server, followed by the provider's own and the
+// test's.
 func (c config) serverArgs(own ...string) []string {
 	args := []string{"--save", "", "--appendonly", "no"}
 	if c.persist == aof {

@@ -17,12 +17,14 @@ import (
 // sentinelFile is the file in which a Sentinel keeps its state.
 const sentinelFile = "sentinel.conf"
 
-// PeerNetwork is a second network, on which servers reach each other: replicas reach their master, and Sentinels reach
-// all servers. A server can be cut off from it while clients still reach the server. The zero value is ready. Give the
-// same network to [WithPeers] of all sets that belong together; they must have the same provider.
+// PeerNetwork is a second network, on which servers reach each other: replicas reach their master,
+// and Sentinels reach all servers. A server can be cut off from it while clients still reach the
+// server. The zero value is ready. Give the same network to [WithPeers] of all sets that belong
+// together; they must have the same provider.
 //
-// For containers it is a network of the engine. For processes it is a proxy in front of each server, and the server
-// announces the proxy's address. Sentinels that are processes have no proxy and cannot be cut off.
+// For containers it is a network of the engine. For processes it is a proxy in front of each
+// server, and the server announces the proxy's address. Sentinels that are processes have no proxy
+// and cannot be cut off.
 type PeerNetwork struct {
 	mu     sync.Mutex // guards the fields below
 	name   string     // of the engine's network; "" until there is one
@@ -92,8 +94,9 @@ func (s *Server) PeerAddr() string {
 	return s.node.(peerNode).peerAddr()
 }
 
-// CutOff silently stops all traffic between this server and the others. Nothing that they send arrives before Rejoin,
-// not even the end of a connection. Clients still reach the server. It needs [WithPeers].
+// CutOff silently stops all traffic between this server and the others. Nothing that they send
+// arrives before Rejoin, not even the end of a connection. Clients still reach the server. It needs
+// [WithPeers].
 func (s *Server) CutOff() {
 	s.t.Helper()
 	s.setPeers("cut off", true, peerNode.cutOff)
@@ -133,7 +136,8 @@ func (p *process) cutOff(context.Context) error {
 	if p.peers == nil {
 		return errors.New("a Sentinel that is a process cannot be cut off")
 	}
-	// This is like a network that drops packets, and they are sent again: nobody learns that a connection ended, either.
+	// This is like a network that drops packets, and they are sent again: nobody learns that a
+	// connection ended, either.
 	p.peers.Freeze()
 	return nil
 }

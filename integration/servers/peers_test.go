@@ -51,7 +51,8 @@ func TestAFormerReplicaRestartsEmpty(t *testing.T) {
 	}, WithPeers(&PeerNetwork{}), WithArgs("--repl-diskless-sync-delay", "0"))
 }
 
-// A container that loses its data is replaced by a new one, and Disconnect takes it off the network of its peers too.
+// A container that loses its data is replaced by a new one, and Disconnect takes it off the network
+// of its peers too.
 func TestOnlyRejoinEndsACutOff(t *testing.T) {
 	onEvery(t, 2, func(t *testing.T, set *Set) {
 		a, b := set.Server(0), set.Server(1)

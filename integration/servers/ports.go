@@ -9,9 +9,10 @@ import (
 	"testing"
 )
 
-// Ports come from below the range that kernels give to outgoing connections (from 32768 on Linux, from 49152
-// elsewhere). A listener on port 0 gets a port within that range. While its server is down, any client's connection
-// could take such a port, and the server could not come back at its address.
+// Ports come from below the range that kernels give to outgoing connections (from 32768 on Linux,
+// from 49152 elsewhere). A listener on port 0 gets a port within that range. While its server is
+// down, any client's connection could take such a port, and the server could not come back at its
+// address.
 const (
 	lowestPort = 20000
 	portCount  = 12000
@@ -20,11 +21,13 @@ const (
 // errPortTaken says that somebody else took the port that we had found free.
 var errPortTaken = errors.New("the port is taken")
 
-// claims holds a UDP socket for each TCP port of this process's servers, dead ones included. The tests of other processes cannot bind it,
-// and so leave the port alone: or else the clients of a server that was killed would reach one of theirs.
+// claims holds a UDP socket for each TCP port of this process's servers, dead ones included. The
+// tests of other processes cannot bind it, and so leave the port alone: or else the clients of a
+// server that was killed would reach one of theirs.
 var claims sync.Map
 
-// ReservePort reserves a loopback port until the test ends, for a server that the test starts itself.
+// ReservePort reserves a loopback port until the test ends, for a server that the test starts
+// itself.
 func ReservePort(t testing.TB) int {
 	t.Helper()
 	port, err := freePort()
@@ -35,8 +38,8 @@ func ReservePort(t testing.TB) int {
 	return port
 }
 
-// freePort reserves a port on which nobody listens. Another program may still take it before the server does. The
-// server then does not start, and its provider asks for another port.
+// freePort reserves a port on which nobody listens. Another program may still take it before the
+// server does. The server then does not start, and its provider asks for another port.
 func freePort() (int, error) {
 	for range 1000 {
 		if port := lowestPort + rand.IntN(portCount); claimPort(port) == nil {

@@ -16,8 +16,8 @@ import (
 // errEnded is returned by await if the process that it waits for has ended.
 var errEnded = errors.New("redis-server has ended")
 
-// probe asks a server one question on its own connection. A client with a pool would not do: after a refusal it waits
-// before it dials again, and it reports each refusal on stderr.
+// probe asks a server one question on its own connection. A client with a pool would not do: after
+// a refusal it waits before it dials again, and it reports each refusal on stderr.
 type probe struct {
 	addr     string
 	password string

@@ -19,7 +19,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// process is a redis-server started by the test. It dies with the test binary, however the binary ends.
+// process is a redis-server started by the test. It dies with the test binary, however the binary
+// ends.
 type process struct {
 	// Set by startProcess, then read-only.
 	binary     string
@@ -30,13 +31,15 @@ type process struct {
 	clock      *processClock      // nil: the machine's
 	peers      *redlocktest.Proxy // other servers reach it through this proxy; nil: at addr
 
-	// The present or last run; changed by up alone, which is never called at the same time as another method.
+	// The present or last run; changed by up alone, which is never called at the same time as
+	// another method.
 	runs   int
 	pid    int
 	exited chan struct{} // closed once the process and its children have ended
 }
 
-// processesMissing returns nil if there is a redis-server, and otherwise an error that says what to install.
+// processesMissing returns nil if there is a redis-server, and otherwise an error that says what to
+// install.
 func processesMissing() error {
 	_, err := redisServer()
 	return err
@@ -61,7 +64,8 @@ func startProcesses(t testing.TB, n int, cfg config) ([]node, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The directories are made here: TempDir may fail the test, and only the test's own goroutine may do that.
+	// The directories are made here: TempDir may fail the test, and only the test's own goroutine
+	// may do that.
 	dirs := make([]string, n)
 	for i := range dirs {
 		dirs[i] = t.TempDir()
@@ -133,12 +137,14 @@ func (p *process) addr() string { return net.JoinHostPort("127.0.0.1", strconv.I
 
 func (p *process) socket() string { return p.socketPath }
 
-// up starts the server again. Somebody else's connection may use its port for a moment; up then tries again.
+// up starts the server again. Somebody else's connection may use its port for a moment; up then
+// tries again.
 func (p *process) up(ctx context.Context, keepData bool) error {
 	return untilPortFree(ctx, func(ctx context.Context) error { return p.run(ctx, keepData) })
 }
 
-// run starts the server once. It returns once this very process answers, and not another server on the same port.
+// run starts the server once. It returns once this very process answers, and not another server on
+// the same port.
 func (p *process) run(ctx context.Context, keepData bool) error {
 	// 1. Its data directory and log.
 	data := filepath.Join(p.dir, "data")
@@ -203,12 +209,13 @@ func (p *process) run(ctx context.Context, keepData bool) error {
 	return fmt.Errorf("%s did not start: %w; the end of its log:\n%s", p.binary, err, tail(text, 20))
 }
 
-// spawn starts cmd in a goroutine that ends when the process does. Until then the goroutine keeps its thread: the
-// kernel takes the end of the thread that forked for the parent's death.
+// spawn starts cmd in a goroutine that ends when the process does. Until then the goroutine keeps
+// its thread: the kernel takes the end of the thread that forked for the parent's death.
 func (p *process) spawn(cmd *exec.Cmd) error {
 	dieWithParent(cmd)
 
-	// Redis forks to write a dump or an AOF. Its children inherit this pipe, so its end says that nobody writes any more.
+	// Redis forks to write a dump or an AOF. Its children inherit this pipe, so its end says that
+	// nobody writes any more.
 	ended, inherited, err := os.Pipe()
 	if err != nil {
 		return err
@@ -237,7 +244,8 @@ func (p *process) spawn(cmd *exec.Cmd) error {
 	return nil
 }
 
-// kill needs no thaw first: SIGKILL also ends a stopped process, before it can execute the requests that it was sent.
+// kill needs no thaw first: SIGKILL also ends a stopped process, before it can execute the requests
+// that it was sent.
 func (p *process) kill(ctx context.Context) error {
 	if err := p.signal(withChildren(p.pid), syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH) {
 		return err
@@ -260,7 +268,8 @@ func (p *process) freeze(ctx context.Context) error {
 
 func (p *process) thaw(context.Context) error { return p.signal(p.pid, syscall.SIGCONT) }
 
-// signal sends nothing once the server and its children have ended, for another process may then have taken over the pid.
+// signal sends nothing once the server and its children have ended, for another process may then
+// have taken over the pid.
 func (p *process) signal(target int, sig syscall.Signal) error {
 	select {
 	case <-p.exited:

@@ -8,13 +8,15 @@ import (
 	"syscall"
 )
 
-// dieWithParent makes the kernel kill the process when the thread that forks it ends. It also keeps a Ctrl-C at the
-// terminal away from the process. Redis would shut down at once, before the program that started it could end in order.
+// dieWithParent makes the kernel kill the process when the thread that forks it ends. It also keeps
+// a Ctrl-C at the terminal away from the process. Redis would shut down at once, before the program
+// that started it could end in order.
 func dieWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }
 
-// withChildren returns the target of a signal for a server and its children: the process group that dieWithParent has given it.
+// withChildren returns the target of a signal for a server and its children: the process group that
+// dieWithParent has given it.
 func withChildren(pid int) int { return -pid }
 
 // stopped returns nil if every thread of the process has stopped.

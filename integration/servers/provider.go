@@ -11,9 +11,9 @@ import (
 // Provider is a kind of server.
 type Provider string
 
-// The kinds of server, by their names in REDLOCK_TEST_PROVIDER. If that is not set, Start uses processes if there is a
-// redis-server binary (in PATH, or REDLOCK_REDIS_SERVER). Otherwise it uses containers if a Docker engine answers, and
-// otherwise it fails the test.
+// The kinds of server, by their names in REDLOCK_TEST_PROVIDER. If that is not set, Start uses
+// processes if there is a redis-server binary (in PATH, or REDLOCK_REDIS_SERVER). Otherwise it uses
+// containers if a Docker engine answers, and otherwise it fails the test.
 const (
 	Processes  Provider = "processes"
 	Containers Provider = "containers"
@@ -24,10 +24,11 @@ const providerEnv = "REDLOCK_TEST_PROVIDER"
 // kind tells how to find and start the servers of one provider.
 type kind struct {
 	provider Provider
-	// missing returns nil if the provider is available, and otherwise an error that says what to install.
+	// missing returns nil if the provider is available, and otherwise an error that says what to
+	// install.
 	missing func() error
-	// start starts n servers. If it also returns an error, the servers that need closing are in the result, and nil for
-	// the others.
+	// start starts n servers. If it also returns an error, the servers that need closing are in the
+	// result, and nil for the others.
 	start func(t testing.TB, n int, cfg config) ([]node, error)
 	// hint follows the error message if the servers were started but do not answer.
 	hint string
@@ -42,9 +43,10 @@ func kinds() []kind {
 	}
 }
 
-// Providers returns the kinds of server that are available here. The first is the one that Start chooses by itself. If
-// REDLOCK_TEST_PROVIDER forces a kind, Providers returns only that one. It returns containers only if their image is
-// already here, or if there is no redis-server: tests download an image only if they need it.
+// Providers returns the kinds of server that are available here. The first is the one that Start
+// chooses by itself. If REDLOCK_TEST_PROVIDER forces a kind, Providers returns only that one. It
+// returns containers only if their image is already here, or if there is no redis-server: tests
+// download an image only if they need it.
 //
 //	for _, p := range servers.Providers(t) {
 //		t.Run(string(p), func(t *testing.T) { set := servers.Start(t, 5, servers.WithProvider(p)) ... })
@@ -68,8 +70,8 @@ func Preferred(t testing.TB) Provider {
 	return k.provider
 }
 
-// ShortInCI reports whether this is go test -short with CI=true. A few tests then run on containers instead of processes, and fail if there
-// are none.
+// ShortInCI reports whether this is go test -short with CI=true. A few tests then run on containers
+// instead of processes, and fail if there are none.
 func ShortInCI() bool { return testing.Short() && os.Getenv("CI") == "true" }
 
 // NeedsProcesses returns [Processes], or skips the test if they are not among its providers.
@@ -81,7 +83,8 @@ func NeedsProcesses(t testing.TB) Provider {
 	return Processes
 }
 
-// choose returns the kind that the test or the environment asks for, and otherwise the first one available.
+// choose returns the kind that the test or the environment asks for, and otherwise the first one
+// available.
 func choose(cfg config) (kind, error) {
 	wanted := cfg.provider
 	if wanted == "" {

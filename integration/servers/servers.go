@@ -1,5 +1,6 @@
-// Package servers gives tests and benchmarks real Redis servers that are independent of each other. It can also make
-// them fail: they hang, die, come back empty or with old data, and lose their network.
+// Package servers gives tests and benchmarks real Redis servers that are independent of each other.
+// It can also make them fail: they hang, die, come back empty or with old data, and lose their
+// network.
 //
 // A server is a container or a process. A test need not care which, unless it needs something that
 // only one kind can do. REDLOCK_TEST_PROVIDER forces the kind, see [Provider].
@@ -18,7 +19,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// faultTimeout bounds each start, fault and repair. On a machine that is not busy, each takes well under a second.
+// faultTimeout bounds each start, fault and repair. On a machine that is not busy, each takes well
+// under a second.
 const faultTimeout = time.Minute
 
 // Set is a number of independent servers of one kind.
@@ -27,9 +29,9 @@ type Set struct {
 	servers  []*Server
 }
 
-// Start starts n independent, empty servers and returns once each of them answers. They end with the test and leave
-// nothing behind. If the requested kind of server is not available, Start fails the test and says what to install or to
-// set.
+// Start starts n independent, empty servers and returns once each of them answers. They end with
+// the test and leave nothing behind. If the requested kind of server is not available, Start fails
+// the test and says what to install or to set.
 func Start(t testing.TB, n int, opts ...Option) *Set {
 	t.Helper()
 	cfg := config{name: t.Name()}
@@ -96,9 +98,9 @@ func (s *Set) Clients() []*redis.Client {
 	return clients
 }
 
-// Server is one Redis server. Its address stays the same whatever is done to it. A method that cannot do its work, and
-// returns no error, fails the test and ends the calling goroutine. Several goroutines may call the methods;
-// faults are done one at a time.
+// Server is one Redis server. Its address stays the same whatever is done to it. A method that
+// cannot do its work, and returns no error, fails the test and ends the calling goroutine. Several
+// goroutines may call the methods; faults are done one at a time.
 type Server struct {
 	// Set by newServer, then read-only.
 	t      testing.TB
@@ -113,7 +115,8 @@ type Server struct {
 	cutOff bool // from its peers
 }
 
-// node is one server of a provider. Server calls each method only in a state in which it makes sense.
+// node is one server of a provider. Server calls each method only in a state in which it makes
+// sense.
 type node interface {
 	addr() string                                // host:port, never changes
 	socket() string                              // path of its unix socket, if there is one
@@ -157,8 +160,8 @@ func closeAll(t testing.TB, nodes []node) {
 // Addr returns the server's host:port.
 func (s *Server) Addr() string { return s.node.addr() }
 
-// URL returns the server's address in the form that redis.ParseURL takes. It contains the server's password, if there
-// is one.
+// URL returns the server's address in the form that redis.ParseURL takes. It contains the server's
+// password, if there is one.
 func (s *Server) URL() string {
 	u := url.URL{Scheme: "redis", Host: s.Addr()}
 	if s.cfg.password != "" {
@@ -180,12 +183,12 @@ func (s *Server) SocketURL() string {
 	return u.String()
 }
 
-// Client returns a client with which the test itself reads and edits the server's data. It has the defaults of go-redis
-// and is closed with the test.
+// Client returns a client with which the test itself reads and edits the server's data. It has the
+// defaults of go-redis and is closed with the test.
 func (s *Server) Client() *redis.Client { return s.client }
 
-// Freeze makes the server hang. Its connections stay open, and the kernel still accepts new connections and requests,
-// but nothing answers. Freeze returns once the server has stopped.
+// Freeze makes the server hang. Its connections stay open, and the kernel still accepts new
+// connections and requests, but nothing answers. Freeze returns once the server has stopped.
 func (s *Server) Freeze() {
 	s.t.Helper()
 	s.inflict("freeze", func(ctx context.Context) error {
@@ -203,8 +206,8 @@ func (s *Server) Freeze() {
 	})
 }
 
-// Thaw lets a frozen server continue. The server then executes the requests that arrived meanwhile. Thaw returns once
-// the server answers. It does nothing to a server that is not frozen.
+// Thaw lets a frozen server continue. The server then executes the requests that arrived meanwhile.
+// Thaw returns once the server answers. It does nothing to a server that is not frozen.
 func (s *Server) Thaw() {
 	s.t.Helper()
 	s.inflict("thaw", func(ctx context.Context) error {
@@ -219,22 +222,22 @@ func (s *Server) Thaw() {
 	})
 }
 
-// Kill ends the server without warning (SIGKILL), even if it is frozen. It returns once connections are refused. It
-// does nothing to a dead server.
+// Kill ends the server without warning (SIGKILL), even if it is frozen. It returns once connections
+// are refused. It does nothing to a dead server.
 func (s *Server) Kill() {
 	s.t.Helper()
 	s.inflict("kill", s.killLocked)
 }
 
-// Restart kills the server if it runs, and starts it at the same address, EMPTY. It returns once the server answers. If
-// the server is disconnected, Restart returns once it runs.
+// Restart kills the server if it runs, and starts it at the same address, EMPTY. It returns once
+// the server answers. If the server is disconnected, Restart returns once it runs.
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.inflict("restart", func(ctx context.Context) error { return s.restartLocked(ctx, false) })
 }
 
-// RestartKeeping restarts the server with its data on disk: with [WithAOF] all writes that it answered, with [WithRDB]
-// its last SAVE.
+// RestartKeeping restarts the server with its data on disk: with [WithAOF] all writes that it
+// answered, with [WithRDB] its last SAVE.
 func (s *Server) RestartKeeping() {
 	s.t.Helper()
 	s.inflict("restart", func(ctx context.Context) error {
@@ -258,9 +261,10 @@ func (s *Server) CanDisconnect() bool {
 	return ok
 }
 
-// Disconnect takes the server off its network; the server keeps running. It returns once the server cannot be reached.
-// Clients see different things, depending on the engine: Docker's port proxy closes and refuses connections; without
-// it, packets are lost. For silence on open connections use Freeze.
+// Disconnect takes the server off its network; the server keeps running. It returns once the server
+// cannot be reached. Clients see different things, depending on the engine: Docker's port proxy
+// closes and refuses connections; without it, packets are lost. For silence on open connections use
+// Freeze.
 func (s *Server) Disconnect() {
 	s.t.Helper()
 	s.inflict("disconnect", func(ctx context.Context) error {
@@ -279,8 +283,8 @@ func (s *Server) Disconnect() {
 	})
 }
 
-// Reconnect puts the server back on its network, at the same address. It returns once the server answers, or at once if
-// the server is frozen or dead. It does nothing to a connected server.
+// Reconnect puts the server back on its network, at the same address. It returns once the server
+// answers, or at once if the server is frozen or dead. It does nothing to a connected server.
 func (s *Server) Reconnect() {
 	s.t.Helper()
 	s.inflict("reconnect", func(ctx context.Context) error {
@@ -301,8 +305,8 @@ func (s *Server) StepClock(d time.Duration) {
 	s.setClock("step the clock of", func(c *processClock) error { return c.step(d) })
 }
 
-// ClockRate makes the server's wall clock run faster by share, starting from the time that it shows now: 0.08 is 8 %
-// fast, 0 is the right rate. It needs [WithClock].
+// ClockRate makes the server's wall clock run faster by share, starting from the time that it shows
+// now: 0.08 is 8 % fast, 0 is the right rate. It needs [WithClock].
 func (s *Server) ClockRate(share float64) {
 	s.t.Helper()
 	s.setClock("set the rate of", func(c *processClock) error { return c.rate(share) })
@@ -356,7 +360,8 @@ func (s *Server) restartLocked(ctx context.Context, keepData bool) error {
 	return s.awaitPing(ctx)
 }
 
-// awaitPing returns once the server answers. It returns at once if the server is dead, frozen or disconnected.
+// awaitPing returns once the server answers. It returns at once if the server is dead, frozen or
+// disconnected.
 func (s *Server) awaitPing(ctx context.Context) error {
 	if s.dead || s.frozen || s.apart {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// RedisVersion returns the version of Redis whose commands and settings the server has: 602 for 6.2. All versions of Valkey say 7.2, with
-// which Valkey began.
+// RedisVersion returns the version of Redis whose commands and settings the server has: 602 for
+// 6.2. All versions of Valkey say 7.2, with which Valkey began.
 func (s *Server) RedisVersion() int {
 	s.t.Helper()
 	text, err := s.probe().info(context.Background(), "redis_version")
@@ -25,7 +25,8 @@ func (s *Server) RedisVersion() int {
 	return 100*a + b
 }
 
-// Differs skips a test, or a part of one, that this version of the server cannot pass. make compat writes the reason into docs/setup.md.
+// Differs skips a test, or a part of one, that this version of the server cannot pass. make compat
+// writes the reason into docs/setup.md.
 func Differs(t testing.TB, how string) {
 	t.Helper()
 	t.Skip("this server differs: " + how)

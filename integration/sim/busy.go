@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// rush makes a client's callers come all at once, again and again until the schedule ends. Each locks a resource that nobody else wants,
-// once or a few times without a pause. The client also holds ten locks, which must outlive all of this.
+// rush makes a client's callers come all at once, again and again until the schedule ends. Each
+// locks a resource that nobody else wants, once or a few times without a pause. The client also
+// holds ten locks, which must outlive all of this.
 func (c *client) rush() {
 	var holding sync.WaitGroup
 	defer holding.Wait()

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// call is one request for a lock. Its parts are drawn independently, so every option meets every kind of lock.
+// call is one request for a lock. Its parts are drawn independently, so every option meets every
+// kind of lock.
 type call struct {
 	terms
 	method  method
@@ -131,7 +132,8 @@ func (t terms) String() string {
 // limited returns whether the lock ends by itself.
 func (t terms) limited() bool { return t.lease > 0 || t.maxHold > 0 }
 
-// with makes a call, runs body under its lock, and unlocks. The checker sees every step. It returns an error only if body did not run.
+// with makes a call, runs body under its lock, and unlocks. The checker sees every step. It returns
+// an error only if body did not run.
 func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	check, pool, began := c.w.check, c.pool.Load(), c.w.now()
 	k.fair = k.fair && !c.polls()

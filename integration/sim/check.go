@@ -77,7 +77,8 @@ type checker struct {
 	reads map[string]bool  // the tokens of readers
 	// kepts says until when nodes may have tokens without a handle: handoffs and minimum holds.
 	kepts map[string]time.Duration
-	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks differ.
+	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
+	// differ.
 	loose bool
 	// orphans are keys that no release can be expected to remove; without a node, on all of them.
 	orphans map[suspect]bool
@@ -114,7 +115,8 @@ func (k *checker) hasFound() bool {
 	return len(k.found) > 0
 }
 
-// took notes a handle at the moment in which it was handed out. It returns false if its process is dead.
+// took notes a handle at the moment in which it was handed out. It returns false if its process is
+// dead.
 func (k *checker) took(h *hold) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -165,7 +167,8 @@ func (k *checker) rises(h *hold) {
 			before = k.wrote[r] // readers may have the same fence
 		}
 		if before != nil && h.fence <= before.fence && (h.clouded() || k.tampered[h.Token()] >= shaken) {
-			// Its keys vanished between the grant and now, and nobody could see that: a store refuses it.
+			// Its keys vanished between the grant and now, and nobody could see that: a store
+			// refuses it.
 			continue
 		}
 		if before != nil && !k.loose && h.fence <= before.fence {
@@ -246,7 +249,8 @@ func (k *checker) look() {
 	k.patient()
 }
 
-// back checks that a lock whose time was up never counts again. It does not call Valid, because that would end the lock.
+// back checks that a lock whose time was up never counts again. It does not call Valid, because
+// that would end the lock.
 func (k *checker) back(h *hold, now time.Time) {
 	if h.ended || h.clouded() {
 		return

@@ -27,12 +27,13 @@ type topology struct {
 	NodeTimeout, Ping time.Duration // of its bus
 	Empty             bool          // "redlock init" has not run
 	Partial           bool          // cluster-require-full-coverage no
-	// Successor is the number of shards of a second, empty cluster. If there is one, clients have one seed: a name that can move to it.
+	// Successor is the number of shards of a second, empty cluster. If there is one, clients have
+	// one seed: a name that can move to it.
 	Successor int
 }
 
-// settling returns how long the members' views may take to agree, once they reach each other: one ping to learn of a new master, and one to
-// tell of the role that follows from it.
+// settling returns how long the members' views may take to agree, once they reach each other: one
+// ping to learn of a new master, and one to tell of the role that follows from it.
 func (t topology) settling() time.Duration { return 2 * (t.Ping + min(t.Ping, peer.Tick)) }
 
 // clusterPlan is newPlan on a cluster. Every fourth seed plays a scenario.
@@ -66,7 +67,8 @@ type cluster struct {
 	moved     atomic.Bool   // the seed leads to the successor
 	founded   atomic.Int64  // the time by which a quorum votes, if a fault has delayed that
 
-	// Until when each node's shard may fail over, and until when its replaced master may run unaware. Only the nemesis uses them.
+	// Until when each node's shard may fail over, and until when its replaced master may run
+	// unaware. Only the nemesis uses them.
 	failing, unaware map[*node]time.Duration
 }
 
@@ -147,7 +149,8 @@ func (c *cluster) host(m *peer.ClusterNode) *host {
 	return c.w.hosts[slices.IndexFunc(c.w.hosts, func(h *host) bool { return h.name == m.Name })]
 }
 
-// master returns the member with which all views of a node's slot will end up; any, at a moment in which none claims it.
+// master returns the member with which all views of a node's slot will end up; any, at a moment in
+// which none claims it.
 func (c *cluster) master(n *node) *peer.ClusterNode {
 	return cmp.Or(c.present().Master(n.slot.Number), c.Members[0])
 }
@@ -157,8 +160,8 @@ func (c *cluster) nodeOf(key string) *node {
 	return c.w.nodes[max(0, slices.IndexFunc(c.w.nodes, func(n *node) bool { return strings.HasPrefix(key, n.slot.Tag) }))]
 }
 
-// elect notes that one copy of a slot has got the vote. It must have waited since the others were replaced, so their answers count no
-// more, until they have waited anew.
+// elect notes that one copy of a slot has got the vote. It must have waited since the others were
+// replaced, so their answers count no more, until they have waited anew.
 func (n *node) elect(elected *process) {
 	for _, p := range n.copies {
 		p.replaced.in(-n.w.plan.TTL - n.w.plan.Failover)
@@ -173,18 +176,21 @@ func (c *cluster) lapse(m *peer.ClusterNode, nodes ...*node) {
 	}
 }
 
-// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one (see
-// internal/voters/slot.go). So a fault of that slot's master delays all of them, at worst by a wait after it.
+// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no
+// vote before the first one (see internal/voters/slot.go). So a fault of that slot's master delays
+// all of them, at worst by a wait after it.
 func (c *cluster) delayFounding(h *host, d time.Duration) {
 	if w := c.w; len(w.nodes) > 1 && w.now() < w.warmUp() && h == w.nodes[0].master() && !c.isFounded() {
 		c.founded.Store(int64(max(w.warmUp(), w.now()+d+w.plan.wait()+w.plan.warmUp())))
 	}
 }
 
-// isFounded returns whether a further slot votes. From then on the first one is a node like any other.
+// isFounded returns whether a further slot votes. From then on the first one is a node like any
+// other.
 func (c *cluster) isFounded() bool { return slices.ContainsFunc(c.w.nodes[1:], (*node).mayVote) }
 
-// warmUp returns when the first use of the keyspace is over. A delay ends as soon as the cluster is seen to be founded.
+// warmUp returns when the first use of the keyspace is over. A delay ends as soon as the cluster is
+// seen to be founded.
 func (w *world) warmUp() time.Duration {
 	c, usual := w.cluster, w.plan.warmUp()
 	if c == nil {
@@ -196,7 +202,8 @@ func (w *world) warmUp() time.Duration {
 	return max(usual, time.Duration(c.founded.Load()))
 }
 
-// mustServe checks that a new process gets a lock from a cluster without faults. The first slot may have to wait before the others can.
+// mustServe checks that a new process gets a lock from a cluster without faults. The first slot may
+// have to wait before the others can.
 func (c *cluster) mustServe() {
 	guest := c.w.guest()
 	defer guest.pool.Load().end(0)

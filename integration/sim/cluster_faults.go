@@ -22,7 +22,8 @@ func faultsOnCluster(c class, elsewhere []fault) []fault {
 	return elsewhere
 }
 
-// shardFaults befall the shard of a node. They may overlap as far as shard.mayFailOver allows, but for the witnessed ones.
+// shardFaults befall the shard of a node. They may overlap as far as shard.mayFailOver allows, but
+// for the witnessed ones.
 var shardFaults = []fault{
 	{"cluster: failover", 6, onShard(shard.failOver)},
 	{"cluster: flush", 6, onShard(shard.flush)},
@@ -55,8 +56,8 @@ func onShard(do func(shard) bool) func(*nemesis) bool {
 	}
 }
 
-// witnessed is for the faults that leave no trace on the servers. They are safe only if a client sees them (docs/safety.md has that limit),
-// so they wait until all others are over.
+// witnessed is for the faults that leave no trace on the servers. They are safe only if a client
+// sees them (docs/safety.md has that limit), so they wait until all others are over.
 func witnessed(do func(*nemesis) bool) func(*nemesis) bool {
 	return func(x *nemesis) bool {
 		if !sleep(x.w.ctx, x.over+x.w.plan.Cluster.settling()-x.w.now()) {
@@ -83,9 +84,10 @@ func (s shard) stops(d time.Duration) {
 
 func (s shard) toss() bool { return s.rng.IntN(2) == 0 }
 
-// mayFailOver returns whether the shard may fail over within d, and notes that it does. With unaware, its old master may run on for that
-// long without hearing of it. This keeps the assumption of docs/cluster.md: a replaced master is stopped, or hears of its successor, before
-// another shard fails over.
+// mayFailOver returns whether the shard may fail over within d, and notes that it does. With
+// unaware, its old master may run on for that long without hearing of it. This keeps the assumption
+// of docs/cluster.md: a replaced master is stopped, or hears of its successor, before another shard
+// fails over.
 func (s shard) mayFailOver(d time.Duration, unaware bool) bool {
 	c, now := s.w.cluster, s.w.now()
 	for _, other := range s.w.nodes {
@@ -100,7 +102,8 @@ func (s shard) mayFailOver(d time.Duration, unaware bool) bool {
 	return true
 }
 
-// mayMissMaster returns whether the shard's master may be silent for d, which causes an election if it is long enough.
+// mayMissMaster returns whether the shard's master may be silent for d, which causes an election if
+// it is long enough.
 func (s shard) mayMissMaster(d time.Duration, runsOn bool) bool {
 	t := s.w.plan.Cluster
 	return d+t.settling() < t.NodeTimeout || s.mayFailOver(d, runsOn)
@@ -161,7 +164,8 @@ func (s shard) freeze() bool {
 	return true
 }
 
-// cutMaster cuts the master off the bus, with some of the clients. An operator may not wait for the election.
+// cutMaster cuts the master off the bus, with some of the clients. An operator may not wait for the
+// election.
 func (s shard) cutMaster() bool {
 	d := s.lasts()
 	if !s.mayMissMaster(d, true) {
@@ -254,8 +258,8 @@ func (s shard) migrate() bool {
 	return true
 }
 
-// comeBack has a master that was replaced in a partition win its slots back. Only a client that has followed all of it can know, so the
-// others are kept away until that one has seen the end.
+// comeBack has a master that was replaced in a partition win its slots back. Only a client that has
+// followed all of it can know, so the others are kept away until that one has seen the end.
 func (s shard) comeBack() bool {
 	if s.replica == nil {
 		return false

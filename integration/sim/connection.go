@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// A connection carries many packets at once, in three stages. Each keeps their order, so a packet that is late holds up all behind it.
+// A connection carries many packets at once, in three stages. Each keeps their order, so a packet
+// that is late holds up all behind it.
 //
 //	receive --> the way there --> serve --> the way back --> answer
 
@@ -29,8 +30,9 @@ const socketBuffer = 256
 
 var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
 
-// serve executes packets until the connection ends. A packet that has left the client arrives even if the client has closed its end
-// meanwhile. So the bytes of an old connection may land behind those of a new one. meant is the host whose name the client has dialed.
+// serve executes packets until the connection ends. A packet that has left the client arrives even
+// if the client has closed its end meanwhile. So the bytes of an old connection may land behind
+// those of a new one. meant is the host whose name the client has dialed.
 func (l *link) serve(far net.Conn, p *process, meant *host) {
 	there, back, pushes := make(chan *packet, socketBuffer), make(chan *packet, socketBuffer), make(chan []byte, 256)
 	session := peer.Session{Push: func(b []byte) {
@@ -92,7 +94,8 @@ func (l *link) receive(far net.Conn, there chan<- *packet) {
 	}
 }
 
-// arrive takes a packet to a process of the node, and stores the reply. It returns false if the connection breaks instead.
+// arrive takes a packet to a process of the node, and stores the reply. It returns false if the
+// connection breaks instead.
 func (l *link) arrive(p *process, s *peer.Session, k *packet) bool {
 	time.Sleep(time.Until(k.due))
 	l.there.pass(always)
@@ -123,8 +126,8 @@ func (l *link) answer(out net.Conn, back <-chan *packet) {
 	}
 }
 
-// oneByOne lets through one write at a time. A pipe does so too, but by a mutex, and a goroutine that waits for a mutex stops virtual
-// time.
+// oneByOne lets through one write at a time. A pipe does so too, but by a mutex, and a goroutine
+// that waits for a mutex stops virtual time.
 type oneByOne struct {
 	net.Conn
 	busy chan struct{}
@@ -190,7 +193,8 @@ func (l *link) addressee(p *process, args []string) (*node, *process) {
 	return l.c.w.nodes[l.h.index], p
 }
 
-// replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
+// replay executes a packet once more, on a connection that nobody reads. The node's process may be
+// another one by then.
 func (l *link) replay(packet [][]string, after time.Duration) {
 	l.c.w.behind.Go(func() {
 		time.Sleep(after)

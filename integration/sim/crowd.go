@@ -1,7 +1,7 @@
 package sim
 
-// crowdFaults happen to many nodes: a power cut, an upgrade, an operator's loop over all hosts. Until a majority votes again, nobody gets
-// a new lock, and the held ones end by their deadline.
+// crowdFaults happen to many nodes: a power cut, an upgrade, an operator's loop over all hosts.
+// Until a majority votes again, nobody gets a new lock, and the held ones end by their deadline.
 var crowdFaults = []fault{
 	{"many nodes restarted with their data", 2, func(x *nemesis) bool { return x.crowd(everything) }},
 	{"many nodes restarted without their keys", 2, func(x *nemesis) bool { return x.crowd(keysGone) }},
@@ -10,7 +10,8 @@ var crowdFaults = []fault{
 		if x.rng.IntN(4) > 0 {
 			return false
 		}
-		// After this the nodes have been up for long, and do not look as if they had just been started.
+		// After this the nodes have been up for long, and do not look as if they had just been
+		// started.
 		if !sleep(x.w.ctx, 2*x.w.plan.TTL) {
 			return false
 		}
@@ -23,7 +24,8 @@ var crowdFaults = []fault{
 	}},
 }
 
-// crowd restarts more nodes than may be away, at once. Each comes back immediately or after a while.
+// crowd restarts more nodes than may be away, at once. Each comes back immediately or after a
+// while.
 func (x *nemesis) crowd(k keeps) bool {
 	all := x.shuffled()
 	for _, n := range all[:x.w.plan.spare()+1+x.rng.IntN(x.w.plan.Need)] {
@@ -32,7 +34,8 @@ func (x *nemesis) crowd(k keeps) bool {
 	return true
 }
 
-// rolling restarts all nodes, one after the other. Mostly it waits until the previous one has a vote again.
+// rolling restarts all nodes, one after the other. Mostly it waits until the previous one has a
+// vote again.
 func (x *nemesis) rolling() bool {
 	k := pick(x.rng, []keeps{everything, keysGone, nothing})
 	for _, n := range x.shuffled() {

@@ -1,8 +1,10 @@
-// Package sim runs the library against model servers in virtual time, and checks its promises. See docs/internals/verification.md.
+// Package sim runs the library against model servers in virtual time, and checks its promises. See
+// docs/internals/verification.md.
 //
-// A seed decides a plan, from which run builds a world: nodes on hosts of their own or in a cluster, and clients with their machines, pools
-// and links. Then workers draw calls while the nemesis draws faults, or a scenario directs both. Calls go through client.with, which shows
-// each step to the checker.
+// A seed decides a plan, from which run builds a world: nodes on hosts of their own or in a
+// cluster, and clients with their machines, pools and links. Then workers draw calls while the
+// nemesis draws faults, or a scenario directs both. Calls go through client.with, which shows each
+// step to the checker.
 //
 //	make sim SCHEDULES=3000 SEED=7    # or DURATION=8h
 //	make sim CLASS=operator           # one class or scenario
@@ -11,60 +13,75 @@
 //
 // # Schedules
 //
-// A seed draws 1, 3, 4 or 5 nodes with skewed and drifting clocks, 2 to 4 client machines, network delays, and calls that combine every
-// kind of lock with every option. Servers freeze, restart with any part of their data, fail over and return errors. Packets are lost,
-// truncated, delayed, refused and replayed, also in the middle of a window. Names lead to wrong nodes, and stamps are damaged. Clients
-// freeze (often just after reading the clock), suspend and crash.
+// A seed draws 1, 3, 4 or 5 nodes with skewed and drifting clocks, 2 to 4 client machines, network
+// delays, and calls that combine every kind of lock with every option. Servers freeze, restart with
+// any part of their data, fail over and return errors. Packets are lost, truncated, delayed,
+// refused and replayed, also in the middle of a window. Names lead to wrong nodes, and stamps are
+// damaged. Clients freeze (often just after reading the clock), suspend and crash.
 //
 // The class of a schedule chooses its faults, and may add a requirement to the usual checks:
 //
 //   - calm: jitter. No lock is lost, no uncontended call fails; fair locks keep their order.
 //   - minority: any fault, on a minority of nodes. No lock is lost, no uncontended call fails.
-//   - busy: up to 16 000 callers, round trips up to 160 ms. No lock is lost, no uncontended call fails.
+//   - busy: up to 16 000 callers, round trips up to 160 ms. No lock is lost, no uncontended call
+//     fails.
 //   - clocks: steps and drift on a minority. No lock is lost, except to missing keys.
 //   - alone: the only node fails over. No lock acquired before is lost.
-//   - rollout, paced: all nodes restart, without or with readiness probes. No lock is lost; if paced, no uncontended call fails.
-//   - operator: revocations, deleted keys, Close, mismatched settings. No other lock is lost; Unlock reports these losses.
-//   - everyday: all nodes stall for up to 2 s, clocks are set back by up to 2 s, a minority dies; any node timeout, with or without a
-//     guard. No lock is lost, and an uncontended call fails only during a stall or just after it.
+//   - rollout, paced: all nodes restart, without or with readiness probes. No lock is lost; if
+//     paced, no uncontended call fails.
+//   - operator: revocations, deleted keys, Close, mismatched settings. No other lock is lost;
+//     Unlock reports these losses.
+//   - everyday: all nodes stall for up to 2 s, clocks are set back by up to 2 s, a minority dies;
+//     any node timeout, with or without a guard. No lock is lost, and an uncontended call fails
+//     only during a stall or just after it.
 //   - isolation, amnesia, storm: paused and partitioned clients; mass data loss; everything.
 //   - directed: scripted scenarios with default settings.
 //
-// For every ten schedules, one more runs on a fake Redis Cluster of 3 to 5 shards, with one or three votes. It has the same clients, calls
-// and checks, in the classes calm, minority, operator, isolation, amnesia and storm, and scenarios of its own. Its masters are also killed,
-// frozen, flushed, cut off and taken over, and migrations are finished or abandoned, within the assumptions of docs/safety.md. After the
-// last fault, a new process must get a lock.
+// For every ten schedules, one more runs on a fake Redis Cluster of 3 to 5 shards, with one or
+// three votes. It has the same clients, calls and checks, in the classes calm, minority, operator,
+// isolation, amnesia and storm, and scenarios of its own. Its masters are also killed, frozen,
+// flushed, cut off and taken over, and migrations are finished or abandoned, within the assumptions
+// of docs/safety.md. After the last fault, a new process must get a lock.
 //
 // # Refusals and recovery
 //
 // Two checks in every schedule look for outages, not for a second owner.
 //
-// A refusal is true (refusals.go). After ErrHeld, the call's requests must have met another pool's token, offer or place in a queue, or its
-// own pool must have had another call or hold for the resource. For a semaphore that goes for every permit. The error never names an attempt
-// that its own pool has given up. Of simultaneous calls for a free resource, one gets it or one reports a failure.
+// A refusal is true (refusals.go). After ErrHeld, the call's requests must have met another pool's
+// token, offer or place in a queue, or its own pool must have had another call or hold for the
+// resource. For a semaphore that goes for every permit. The error never names an attempt that its
+// own pool has given up. Of simultaneous calls for a free resource, one gets it or one reports a
+// failure.
 //
-// A healthy majority serves (serves.go). After the last fault a minority may die for good, other nodes may restart, and the old processes
-// may end. Then each remaining process must get a lock within two waits, and so must a new one that names and orders the nodes in its own way.
-// It gets 5 s more, because the pauses between dials do not shrink with the short TTLs of most schedules.
+// A healthy majority serves (serves.go). After the last fault a minority may die for good, other
+// nodes may restart, and the old processes may end. Then each remaining process must get a lock
+// within two waits, and so must a new one that names and orders the nodes in its own way. It gets
+// 5 s more, because the pauses between dials do not shrink with the short TTLs of most schedules.
 //
 // # Exemptions
 //
-// The checks exempt a paused VM's locks until it detects the pause, and a lock whose key an operator deleted. They also allow keys that
-// were left by replayed requests, releases that a wrong name led elsewhere, failovers, old snapshots, killed processes or a Close that
-// reported them. The bounds on waits begin later if a new cluster's first slot fails before a second one votes.
+// The checks exempt a paused VM's locks until it detects the pause, and a lock whose key an
+// operator deleted. They also allow keys that were left by replayed requests, releases that a wrong
+// name led elsewhere, failovers, old snapshots, killed processes or a Close that reported them. The
+// bounds on waits begin later if a new cluster's first slot fails before a second one votes.
 //
-// A key or a place in a queue that another pool has given up justifies ErrHeld, because no client can tell it from a holder's or a waiter's.
-// The key has to go in time, like every leftover. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay:
-// after a replay, for example, or on a server whose clock was set back. Of several readers, an error may name any.
+// A key or a place in a queue that another pool has given up justifies ErrHeld, because no client
+// can tell it from a holder's or a waiter's. The key has to go in time, like every leftover. A
+// pool's own key justifies ErrHeld only if it is one of those that are allowed to stay: after a
+// replay, for example, or on a server whose clock was set back. Of several readers, an error may
+// name any.
 //
-// No minority dies at the end if the quorum is above a majority, or if the schedule has a server to replace another. Nor does one in a
-// cluster, which may stop as a whole. No scenario begins a replacement during a partition, which docs/safety.md rules out.
+// No minority dies at the end if the quorum is above a majority, or if the schedule has a server to
+// replace another. Nor does one in a cluster, which may stop as a whole. No scenario begins a
+// replacement during a partition, which docs/safety.md rules out.
 //
 // # Replaying a seed
 //
-// make sim builds with an overlay (see ./exact) that removes the Go runtime's randomness; the first build takes a minute or two. A seed
-// then replays exactly, whatever the load and the schedules before it, until the library's timing changes. Under plain go test, or a Go
-// version that the overlay does not know, the faults repeat but the interleaving may differ. So mutants are killed by scenarios, not by
-// random schedules. CI runs make test-sim: every scenario, and about a hundred random schedules.
-// A seed that finds a bug is no regression test either: give the fix a direct test.
+// make sim builds with an overlay (see ./exact) that removes the Go runtime's randomness; the first
+// build takes a minute or two. A seed then replays exactly, whatever the load and the schedules
+// before it, until the library's timing changes. Under plain go test, or a Go version that the
+// overlay does not know, the faults repeat but the interleaving may differ. So mutants are killed
+// by scenarios, not by random schedules. CI runs make test-sim: every scenario, and about a hundred
+// random schedules. A seed that finds a bug is no regression test either: give the fix a direct
+// test.
 package sim

@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// These checks are about how a lock ends: a loss is reported in time, has a cause, and is never hidden.
+// These checks are about how a lock ends: a loss is reported in time, has a cause, and is never
+// hidden.
 
 // gave notes that the caller is done with a handle, right before it is unlocked or handed off.
 func (k *checker) gave(h *hold) {
@@ -34,7 +35,8 @@ const (
 	wasDeleted = "its key was deleted"
 )
 
-// evidentLoss returns why the call that ends h now cannot miss that the lock is lost; "" if it can, or if it is not. k.mu must be held.
+// evidentLoss returns why the call that ends h now cannot miss that the lock is lost; "" if it can,
+// or if it is not. k.mu must be held.
 func (k *checker) evidentLoss(h *hold) string {
 	p := k.w.plan
 	isShared := slices.ContainsFunc(k.held, func(other *hold) bool { return other != h && other.Token() == h.Token() && other.isOpen() })
@@ -128,16 +130,18 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	}
 }
 
-// cutsMaxHold returns whether a lock ends sooner than its maximum hold after the call returned. That
-// is right only if the process stood still between the grant and the return.
+// cutsMaxHold returns whether a lock ends sooner than its maximum hold after the call returned.
+// That is right only if the process stood still between the grant and the return.
 func (k *checker) cutsMaxHold(h *hold, lost *redlock.LostError) bool {
 	held := k.w.now() + time.Until(lost.Deadline) - h.root.got
 	return held < h.root.maxHold-time.Millisecond && k.since(h) < h.root.began
 }
 
-// hasNoSpareYet returns whether just K nodes have granted a lock, and too little time has passed to replace one of them. The first renewal
-// comes after a node timeout and gives a spare node the key. It waits for the silent node for up to two more, because that answer may show a
-// loss. The spare node confirms the next try, a tenth of the TTL later at most. All that fits into a TTL, but a grace may begin before.
+// hasNoSpareYet returns whether just K nodes have granted a lock, and too little time has passed to
+// replace one of them. The first renewal comes after a node timeout and gives a spare node the key.
+// It waits for the silent node for up to two more, because that answer may show a loss. The spare
+// node confirms the next try, a tenth of the TTL later at most. All that fits into a TTL, but a
+// grace may begin before.
 func (k *checker) hasNoSpareYet(h *hold) bool {
 	p, granted := k.w.plan, 0
 	for _, n := range k.w.nodes {
@@ -148,8 +152,8 @@ func (k *checker) hasNoSpareYet(h *hold) bool {
 	return granted == p.Need && k.w.now()-h.root.got < 3*min(p.NodeTimeout, h.TTL()/4)+h.TTL()/10+10*p.Delay
 }
 
-// told checks that a holder learns of the end of its lock in time: within a tick of that end, or of the moment in which its process went
-// on.
+// told checks that a holder learns of the end of its lock in time: within a tick of that end, or of
+// the moment in which its process went on.
 func (k *checker) told(h *hold, now time.Time) {
 	if h.ended || h.late || h.clouded() || h.pool.isClosed() || h.c.machine.standing() > 0 {
 		return
@@ -179,7 +183,8 @@ func (k *checker) since(h *hold) time.Duration {
 	return max(disturbed, paused)
 }
 
-// tick returns how late a process may notice the end of a lock if it did not run at that moment: a tick of the pool's longest TTL.
+// tick returns how late a process may notice the end of a lock if it did not run at that moment: a
+// tick of the pool's longest TTL.
 func (k *checker) tick() time.Duration {
 	return max(time.Millisecond, min(time.Second, k.w.plan.TTL/10)) + 2*time.Millisecond
 }

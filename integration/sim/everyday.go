@@ -49,8 +49,9 @@ const (
 	retries      = 16              // of a caller that gets ErrNoQuorum
 )
 
-// stallUnder stops all nodes together, mostly for a little longer than one of the node timeouts, and starts callers at that moment. It
-// returns once they have ended, and the clients have recovered.
+// stallUnder stops all nodes together, mostly for a little longer than one of the node timeouts,
+// and starts callers at that moment. It returns once they have ended, and the clients have
+// recovered.
 func (x *nemesis) stallUnder(callers func()) bool {
 	p := x.w.plan
 	d := between(x.rng, p.NodeTimeout, 2*p.NodeTimeout)
@@ -78,7 +79,8 @@ func (w *world) stall(d time.Duration) {
 	w.stalled.Store(int64(w.now() + d))
 }
 
-// recovered returns from when on a call must not notice the last stall: a client may have to connect again.
+// recovered returns from when on a call must not notice the last stall: a client may have to
+// connect again.
 func (w *world) recovered() time.Duration {
 	end := time.Duration(w.stalled.Load())
 	if end == 0 {
@@ -94,7 +96,8 @@ func (n *node) setBackALittle(r *rand.Rand) {
 	n.setBack(d)
 }
 
-// callForFree returns a call of any kind for resources that nobody has asked for yet. It gives up by itself.
+// callForFree returns a call of any kind for resources that nobody has asked for yet. It gives up
+// by itself.
 func (w *world) callForFree(r *rand.Rand) call {
 	names := []string{fmt.Sprint("job", w.now()), fmt.Sprint("log", w.now())}
 	k := w.plan.drawCall(r, names[:pick(r, []int{1, 1, 1, 2})])
@@ -108,7 +111,8 @@ func (w *world) callForFree(r *rand.Rand) call {
 	return k
 }
 
-// rivals has clients make the same call for a free resource, as the hosts of a scheduled job do. One gets it, or one reports a failure.
+// rivals has clients make the same call for a free resource, as the hosts of a scheduled job do.
+// One gets it, or one reports a failure.
 func (w *world) rivals(r *rand.Rand, k call, clients ...*client) {
 	errs, spread := make([]error, len(clients)), pick(r, []time.Duration{0, w.plan.NodeTimeout / 4})
 	var calls sync.WaitGroup
@@ -124,7 +128,8 @@ func (w *world) rivals(r *rand.Rand, k call, clients ...*client) {
 	}
 }
 
-// retry repeats a call while it gets ErrNoQuorum, as the error invites it to: first at once, and then after growing pauses.
+// retry repeats a call while it gets ErrNoQuorum, as the error invites it to: first at once, and
+// then after growing pauses.
 func (c *client) retry(k call) (err error) {
 	ctx, cancel := context.WithTimeout(c.w.ctx, c.w.plan.TTL)
 	defer cancel()

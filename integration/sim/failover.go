@@ -6,7 +6,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// The faults of replicated nodes: the name leads to a promoted replica, and its data lack the last writes.
+// The faults of replicated nodes: the name leads to a promoted replica, and its data lack the last
+// writes.
 var (
 	failover      = fault{"node failed over", 4, func(x *nemesis) bool { return x.failOver(x.node()) }}
 	crowdFailover = fault{"all nodes failed over", 2, func(x *nemesis) bool { return x.failOver(x.w.nodes...) }}
@@ -19,7 +20,8 @@ type replica struct {
 	clock  time.Duration // by how much its clock is ahead of the first master's
 }
 
-// failOver puts replicas in the place of nodes. The old masters are dead, or go on for as long as they may.
+// failOver puts replicas in the place of nodes. The old masters are dead, or go on for as long as
+// they may.
 func (x *nemesis) failOver(nodes ...*node) bool {
 	p := x.w.plan
 	lag := pick(x.rng, []time.Duration{0, between(x.rng, 0, p.TTL/16), between(x.rng, 0, p.TTL/2)})
@@ -45,7 +47,8 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 		return false
 	}
 
-	// 2. Promote the replicas. The masters die, and it takes a moment to notice; or they are only cut off from the servers that promote.
+	// 2. Promote the replicas. The masters die, and it takes a moment to notice; or they are only
+	// cut off from the servers that promote.
 	hit := false
 	for _, n := range nodes {
 		r, ok := got[n]
@@ -73,7 +76,8 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 		x.w.during(goesOn, func() { n.retire(old, demoted) })
 	}
 
-	// 3. Fences may rely on a single node. Then the clients that saw the last fences may be gone, too.
+	// 3. Fences may rely on a single node. Then the clients that saw the last fences may be gone,
+	// too.
 	if p.Class == alone {
 		for _, c := range x.w.clients {
 			if x.rng.IntN(2) == 0 {
@@ -84,8 +88,9 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 	return hit
 }
 
-// promote puts a replica in the place of the present master. If the old master runs, it goes on for the clients that are connected to it.
-// If an earlier master has become a replica, promote takes that one.
+// promote puts a replica in the place of the present master. If the old master runs, it goes on for
+// the clients that are connected to it. If an earlier master has become a replica, promote takes
+// that one.
 func (n *node) promote(r replica) (old *process) {
 	// 1. Its data. They may lack a release, and the owner that took the lock after it.
 	for _, token := range n.noteRevived(r.keys) {
@@ -126,7 +131,8 @@ func (n *node) promote(r replica) (old *process) {
 	return old
 }
 
-// failBack gives the node back to an old master, in its old run and with its old data. All replicas are denied a partial resync.
+// failBack gives the node back to an old master, in its old run and with its old data. All replicas
+// are denied a partial resync.
 func (n *node) failBack(old *process) {
 	n.w.logf("  ! %s fails back", n.name)
 	was := old.server()

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A node that may have forgotten a lock has no vote for a guard and F of true time, whatever its stamp and the clocks say.
+// A node that may have forgotten a lock has no vote for a guard and F of true time, whatever its
+// stamp and the clocks say.
 
 // guardFaults try to shorten a node's wait.
 var guardFaults = []fault{
@@ -51,7 +52,8 @@ func (k *checker) remarked(l *link, n *node, p *process, before protocol.Marker)
 	k.look()
 }
 
-// writeNonce begins the node's wait as a client does that knows no stamps: it leaves the stamp of an earlier wait in place.
+// writeNonce begins the node's wait as a client does that knows no stamps: it leaves the stamp of
+// an earlier wait in place.
 func (n *node) writeNonce() {
 	p := n.w.plan
 	n.w.logf("  ! %s gets a nonce without a stamp", n.name)

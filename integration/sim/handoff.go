@@ -112,7 +112,8 @@ func (c *client) adopt(r *rand.Rand, o *handoff, body func(*hold)) {
 	}
 }
 
-// tokenOf returns the token in a string from Handoff. It comes after a checksum of 4 bytes and a keyspace of 4.
+// tokenOf returns the token in a string from Handoff. It comes after a checksum of 4 bytes and a
+// keyspace of 4.
 func tokenOf(text string) string {
 	all, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {

@@ -32,7 +32,8 @@ type hold struct {
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	onceUntil time.Duration // the end of its WithOnce, by the same clock
 	ended     bool          // its caller is done with it, or its process is gone
-	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the handle.
+	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the
+	// handle.
 	handsOff  bool
 	abandoned bool   // its pool was closed under its work
 	late      bool   // its lateness was reported
@@ -40,18 +41,20 @@ type hold struct {
 	owesLoss  string // why the call that ends it must return ErrLost; empty if it need not
 }
 
-// clouded returns whether the machine's clocks have stood still since the lock was asked for. Until the pool learns of that, it believes
-// in its lock for too long. Its documentation says so.
+// clouded returns whether the machine's clocks have stood still since the lock was asked for. Until
+// the pool learns of that, it believes in its lock for too long. Its documentation says so.
 func (h *hold) clouded() bool {
 	_, paused := h.c.machine.since()
 	return h.began < paused
 }
 
-// corrected returns whether the pool has put its clocks forward since it got the lock. Then its locks ended earlier by that much, at
-// once. The pool also does so if nobody can tell whose clock went wrong.
+// corrected returns whether the pool has put its clocks forward since it got the lock. Then its
+// locks ended earlier by that much, at once. The pool also does so if nobody can tell whose clock
+// went wrong.
 func (h *hold) corrected() bool { return h.c.machine.missed.Load().Load() > h.missed }
 
-// valid returns whether the holder has a right to believe in its lock. The question has no effect on the lock.
+// valid returns whether the holder has a right to believe in its lock. The question has no effect
+// on the lock.
 func (h *hold) valid(now time.Time) bool {
 	return !h.ended && !h.clouded() && h.ValidUntil().After(now)
 }
@@ -62,13 +65,15 @@ func (h *hold) leaseLeft() time.Duration {
 	return root.longestLease() - min(h.c.w.now()-root.got, root.extended.ago().Abs())
 }
 
-// isOpen returns whether the handle still has a part in its lock. It may after its caller is done, while Handoff is under way.
+// isOpen returns whether the handle still has a part in its lock. It may after its caller is done,
+// while Handoff is under way.
 func (h *hold) isOpen() bool { return h.Context().Err() == nil || h.inGrace() }
 
 // inGrace returns whether the handle's ctx has ended, and the handle has not.
 func (h *hold) inGrace() bool { return h.Context().Err() != nil && h.ValidUntil().After(time.Now()) }
 
-// isLost returns whether the pool has reported a loss, or the deadline has passed. It ends no lock whose ctx is alive.
+// isLost returns whether the pool has reported a loss, or the deadline has passed. It ends no lock
+// whose ctx is alive.
 func (h *hold) isLost() bool {
 	if cause := context.Cause(h.Context()); cause != nil {
 		// The lock may be unlocked after a grace.

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// host is the server that an address leads to: a single one, the master of a replicated group, or a member of a cluster.
+// host is the server that an address leads to: a single one, the master of a replicated group, or a
+// member of a cluster.
 type host struct {
 	*peer.Server // the present process's
 	w            *world
@@ -29,13 +30,16 @@ type host struct {
 	back    time.Duration // when its clock was last set back; 0: never
 	idle    time.Duration // when it will have done all work that has arrived so far
 
-	// unwell is until when a fault of one of the host's nodes is felt. It is guarded by the checker's mutex.
+	// unwell is until when a fault of one of the host's nodes is felt. It is guarded by the
+	// checker's mutex.
 	unwell time.Duration
 }
 
-// process is one server process. Packets to a process that is over are lost. In a cluster, a node also has one for its slot on each host.
+// process is one server process. Packets to a process that is over are lost. In a cluster, a node
+// also has one for its slot on each host.
 type process struct {
-	// lapsed is when the process began, or was flushed: it may have forgotten what was there before.
+	// lapsed is when the process began, or was flushed: it may have forgotten what was there
+	// before.
 	lapsed atomic.Int64
 	// at is its data; a failover gives the node's own server to the promoted replica.
 	at       atomic.Pointer[peer.Server]
@@ -45,7 +49,8 @@ type process struct {
 	replaced moment                   // a replica was promoted in its place
 	frozen   gate                     // it alone stands still
 	over     atomic.Bool
-	// conns are in order of arrival, because they are cut in it: the order of a map differs in each process. They are guarded by host.mu.
+	// conns are in order of arrival, because they are cut in it: the order of a map differs in each
+	// process. They are guarded by host.mu.
 	conns []net.Conn
 }
 
@@ -76,9 +81,10 @@ func (h *host) wait(p *process) bool {
 	return !p.over.Load()
 }
 
-// toil has the host work on a packet when it has arrived, and returns a function that waits for the end of that. The host goes by the order of
-// arrival, for all clients together. If connections took turns by packets, one with small ones would get next to nothing beside one with large
-// ones; a real server reads the same number of bytes from each.
+// toil has the host work on a packet when it has arrived, and returns a function that waits for the
+// end of that. The host goes by the order of arrival, for all clients together. If connections took
+// turns by packets, one with small ones would get next to nothing beside one with large ones; a
+// real server reads the same number of bytes from each.
 func (h *host) toil(k *packet) (wait func()) {
 	if h.w.plan.Work == 0 {
 		return func() {}
@@ -109,7 +115,8 @@ func (h *host) now() *process {
 
 var errRefused = syscall.ECONNREFUSED
 
-// admit accepts a connection. It goes to the old master if that is given and still runs, otherwise to the present one.
+// admit accepts a connection. It goes to the old master if that is given and still runs, otherwise
+// to the present one.
 func (h *host) admit(c net.Conn, old *process) (*process, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -201,7 +208,8 @@ func (h *host) setBackAgo() time.Duration {
 	return h.w.now() - h.back
 }
 
-// wasSetBack returns whether the clock was ever set back. Then it may let in requests although their latest second is over.
+// wasSetBack returns whether the clock was ever set back. Then it may let in requests although
+// their latest second is over.
 func (h *host) wasSetBack() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// troubled notes for how long from now on a fault of a node is felt. In a cluster, other nodes may have the same host.
+// troubled notes for how long from now on a fault of a node is felt. In a cluster, other nodes may
+// have the same host.
 func (k *checker) troubled(n *node, d time.Duration) {
 	h := n.master()
 	if c := k.w.cluster; c != nil {
@@ -26,7 +27,8 @@ type suspect struct {
 	token string
 }
 
-// replayed notes the tokens of requests that the network has sent again: their keys may come back, and die by their TTL.
+// replayed notes the tokens of requests that the network has sent again: their keys may come back,
+// and die by their TTL.
 func (k *checker) replayed(packet [][]string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -35,7 +37,8 @@ func (k *checker) replayed(packet [][]string) {
 	}
 }
 
-// misled notes the tokens of releases that were meant for a node, but went to another server. Its answer is all that the client can know.
+// misled notes the tokens of releases that were meant for a node, but went to another server. Its
+// answer is all that the client can know.
 func (k *checker) misled(meant *node, packet [][]string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -47,8 +50,8 @@ func (k *checker) misled(meant *node, packet [][]string) {
 	}
 }
 
-// suspects checks that no key of a token that nobody holds stays for long. The limit is a node timeout and three seconds
-// in which its client can reach the node. k.mu must be held.
+// suspects checks that no key of a token that nobody holds stays for long. The limit is a node
+// timeout and three seconds in which its client can reach the node. k.mu must be held.
 func (k *checker) suspects() {
 	now := k.w.now()
 	wanted := map[string]bool{}
@@ -79,7 +82,8 @@ func (k *checker) suspects() {
 	k.seen = there
 }
 
-// isAsking returns whether the pool that has made an entry has a call for its key. k.mu must be held.
+// isAsking returns whether the pool that has made an entry has a call for its key. k.mu must be
+// held.
 func (k *checker) isAsking(e entry) bool {
 	p := k.poolOf(e.token)
 	return slices.ContainsFunc(k.claimed[p.c], func(c *claim) bool {
@@ -106,7 +110,8 @@ func (k *checker) excused(n *node, token string) bool {
 		m.wasSetBack() // the server accepts late requests
 }
 
-// poolOf returns the pool that made a token, by the token's label. It also takes the label alone. k.mu must be held.
+// poolOf returns the pool that made a token, by the token's label. It also takes the label alone.
+// k.mu must be held.
 func (k *checker) poolOf(token string) *pool {
 	_, number, _ := strings.Cut(token, "#")
 	i, err := strconv.Atoi(number)
@@ -116,7 +121,8 @@ func (k *checker) poolOf(token string) *pool {
 	return k.w.pools[i]
 }
 
-// leftovers checks that the nodes hold no key that nobody wants, a node timeout and three seconds after the last call.
+// leftovers checks that the nodes hold no key that nobody wants, a node timeout and three seconds
+// after the last call.
 func (k *checker) leftovers() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,8 +7,9 @@ import (
 
 // These limits keep the nemesis from faults that the library does not claim to survive.
 
-// mayForget returns whether a node may lose its fence counters. A majority must keep theirs, unless clocks keep fences in order. A single
-// node may lose them, because there is no other node to keep them.
+// mayForget returns whether a node may lose its fence counters. A majority must keep theirs, unless
+// clocks keep fences in order. A single node may lose them, because there is no other node to keep
+// them.
 func (x *nemesis) mayForget(n *node) bool {
 	if x.w.plan.Nodes == 1 || x.w.clocksAgree() {
 		return true
@@ -36,8 +37,9 @@ func (x *nemesis) restart(k keeps) bool {
 	return true
 }
 
-// bare returns whether a lock is on no more nodes than it needs. Then it is lost with the next node that forgets it. A node that got the
-// lock by a refill counts only once the round of that refill is over: in that round it is a vote against the lock.
+// bare returns whether a lock is on no more nodes than it needs. Then it is lost with the next node
+// that forgets it. A node that got the lock by a refill counts only once the round of that refill
+// is over: in that round it is a vote against the lock.
 func (x *nemesis) bare(token string) bool {
 	holding := 0
 	for _, n := range x.w.nodes {
@@ -48,9 +50,9 @@ func (x *nemesis) bare(token string) bool {
 	return holding <= x.w.plan.Nodes/2+1
 }
 
-// blocked returns whether enough nodes beside n hold the token for n to forget it. Then nobody else can get a quorum, now or until the
-// token would have run out on n. A node that was only just given the key back does not count, because the client does not know of that
-// yet.
+// blocked returns whether enough nodes beside n hold the token for n to forget it. Then nobody else
+// can get a quorum, now or until the token would have run out on n. A node that was only just given
+// the key back does not count, because the client does not know of that yet.
 func (x *nemesis) blocked(n *node, key, token string) bool {
 	// The lock ends earlier, by the drift allowance.
 	holding, until := 0, n.votes.said(token).until-x.w.plan.TTL/100

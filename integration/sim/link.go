@@ -13,8 +13,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// link is the network between one client and one host. The packets of each connection arrive in order and late. Some get lost, stuck
-// or refused, or arrive twice.
+// link is the network between one client and one host. The packets of each connection arrive in
+// order and late. Some get lost, stuck or refused, or arrive twice.
 type link struct {
 	c *client
 	h *host
@@ -56,7 +56,8 @@ type fate struct {
 	lost        bool          // it never arrives, and the connection breaks
 	mute        bool          // the reply never arrives, and the connection breaks
 	part        bool          // only some of its commands arrive before the connection breaks
-	// refusal is the error with which the server answers the packet's calls of the lock script, but not those before and behind it.
+	// refusal is the error with which the server answers the packet's calls of the lock script, but
+	// not those before and behind it.
 	refusal string
 	again   time.Duration // a copy arrives this much later; 0: none
 }
@@ -182,8 +183,8 @@ func (s *socket) Write(p []byte) (int, error) {
 	return s.Conn.Write(p)
 }
 
-// later writes from a goroutine of its own, as a kernel does. go-redis keeps a mutex while it subscribes, and a goroutine that waits for
-// a mutex stops virtual time.
+// later writes from a goroutine of its own, as a kernel does. go-redis keeps a mutex while it
+// subscribes, and a goroutine that waits for a mutex stops virtual time.
 func (s *socket) later(p []byte) (int, error) {
 	if s.out == nil {
 		s.out = make(chan []byte, 256)

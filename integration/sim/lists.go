@@ -84,7 +84,8 @@ func (s *stage) cutOffFar(v service, d time.Duration) {
 	}
 }
 
-// compete lets services make simultaneous calls for d. If the class promises that, each race has a winner, and each service gets locks.
+// compete lets services make simultaneous calls for d. If the class promises that, each race has a
+// winner, and each service gets locks.
 func (s *stage) compete(d time.Duration, a, b service) {
 	for end := s.now() + d; s.now() < end && s.ctx.Err() == nil; s.pass(0, 5*time.Second) {
 		o, next := s.race(s.r, a.client, b.client), pick(s.r, []service{a, b})

@@ -18,8 +18,8 @@ type machine struct {
 	stood  atomic.Int64 // for how long its clocks have stood still, in all
 	frozen gate         // the process stands still
 
-	// Minus the time that its clocks missed in pauses, plus the part of it that the newest pool has noticed. Each pool has its own: a closed
-	// one may still finish a check of the clocks.
+	// Minus the time that its clocks missed in pauses, plus the part of it that the newest pool has
+	// noticed. Each pool has its own: a closed one may still finish a check of the clocks.
 	missed atomic.Pointer[atomic.Int64]
 
 	mu        sync.Mutex    // guards the fields below
@@ -33,7 +33,8 @@ func newMachine(w *world) *machine {
 	return m
 }
 
-// clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an earlier pool has missed.
+// clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an
+// earlier pool has missed.
 func (m *machine) clocks() clock.Source {
 	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(new(atomic.Int64)).Load())))
 	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: m.missed.Load(),
@@ -45,8 +46,9 @@ func (m *machine) now() time.Duration {
 	return m.w.now() + time.Duration(m.ahead.Load()+m.missed.Load().Load())
 }
 
-// boot reads the clock, and then stands still if the process is frozen. The worst place to stop is between the reading and its use. boot
-// cannot stand still if its caller holds a mutex: in a bubble a goroutine that waits for a mutex stops time.
+// boot reads the clock, and then stands still if the process is frozen. The worst place to stop is
+// between the reading and its use. boot cannot stand still if its caller holds a mutex: in a bubble
+// a goroutine that waits for a mutex stops time.
 func (m *machine) boot(epoch time.Time) time.Duration {
 	d := time.Since(epoch) + time.Duration(m.ahead.Load())
 	if m.standing() > 0 && mayStand() {
@@ -92,7 +94,8 @@ func (m *machine) wake() {
 	}
 }
 
-// freeze stops the process for d: it reads and writes nothing, and its goroutines stop at their next step. It cuts no pause short.
+// freeze stops the process for d: it reads and writes nothing, and its goroutines stop at their
+// next step. It cuts no pause short.
 func (m *machine) freeze(d time.Duration) {
 	_, paused := m.since()
 	d = max(d, paused-m.w.now())
@@ -128,7 +131,8 @@ func (m *machine) note(d time.Duration, paused bool) {
 	}
 }
 
-// since returns when the machine last went on: after it stood still, and after a pause of its clocks.
+// since returns when the machine last went on: after it stood still, and after a pause of its
+// clocks.
 func (m *machine) since() (disturbed, paused time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

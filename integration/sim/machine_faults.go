@@ -135,7 +135,8 @@ var machineFaults = []fault{
 	}},
 }
 
-// clockFaults change nodes' clocks. A node may forget keys by that, so enough others must still hold them.
+// clockFaults change nodes' clocks. A node may forget keys by that, so enough others must still
+// hold them.
 var clockFaults = []fault{
 	{"clock stepped forward", 3, func(x *nemesis) bool {
 		d := x.step()

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// node is what has a vote: a host of its own, or a slot of a cluster. The checks ask master for its data, so they hold for both.
+// node is what has a vote: a host of its own, or a slot of a cluster. The checks ask master for its
+// data, so they hold for both.
 type node struct {
 	*host // nil in a cluster
 	w     *world
@@ -73,7 +74,8 @@ func (n *node) delete(key string) {
 	m.Do(func() { delete(m.Keys, n.slot.Tag+key) })
 }
 
-// state returns the node's hash on a server, with the marker and the counters. The server's mutex must be held.
+// state returns the node's hash on a server, with the marker and the counters. The server's mutex
+// must be held.
 func (n *node) state(s *peer.Server) map[string]string {
 	v, _ := s.Get(n.keyspace().State())
 	return v.Hash
@@ -113,8 +115,8 @@ func (n *node) start(k keeps) {
 	n.open()
 }
 
-// noteRevived notes the released tokens that old keys bring back; if clocks were set, any of them may live for longer. It returns the
-// tokens that those keys displace.
+// noteRevived notes the released tokens that old keys bring back; if clocks were set, any of them
+// may live for longer. It returns the tokens that those keys displace.
 func (n *node) noteRevived(old map[string]peer.Value) (displaced []string) {
 	for key := range old {
 		var now, then []string
@@ -163,7 +165,8 @@ func (n *node) hasVote(s *peer.Server) (yes bool) {
 	return yes
 }
 
-// voter returns the server that votes for the node: the master, or an old one whose wait ended after it was replaced; nil if neither does.
+// voter returns the server that votes for the node: the master, or an old one whose wait ended
+// after it was replaced; nil if neither does.
 func (n *node) voter() *peer.Server {
 	if n.mayVote() {
 		return n.master().Server

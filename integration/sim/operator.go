@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// operatorFaults end locks and pools under running work. They cost no safety, whatever else goes wrong.
+// operatorFaults end locks and pools under running work. They cost no safety, whatever else goes
+// wrong.
 var operatorFaults = []fault{
 	{"lock revoked", 3, func(x *nemesis) bool { return x.revoke(x.shuffled()) }},
 	{"revocation interrupted", 1, func(x *nemesis) bool { return x.revoke(x.shuffled()[:x.rng.IntN(x.w.plan.Nodes)]) }},
@@ -18,7 +19,8 @@ var operatorFaults = []fault{
 	{"pool shut down", 1, func(x *nemesis) bool { return x.client().redeploy(1 + x.spell()) }},
 }
 
-// deletion lets a rival in, so the lock is no owner from then on. But its holder must learn of the loss.
+// deletion lets a rival in, so the lock is no owner from then on. But its holder must learn of the
+// loss.
 var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
 	h := x.w.check.anyValid(x.rng)
 	if h == nil {
@@ -57,7 +59,8 @@ func (k *checker) tamper(how tampering, tokens ...string) {
 	}
 }
 
-// revoke does to one key of a held lock what token.Revoke does: it marks the nodes one by one, and then makes all marks last equally long.
+// revoke does to one key of a held lock what token.Revoke does: it marks the nodes one by one, and
+// then makes all marks last equally long.
 func (x *nemesis) revoke(nodes []*node) bool {
 	h := x.w.check.anyValid(x.rng)
 	if h == nil || len(nodes) == 0 {
@@ -92,7 +95,8 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	return true
 }
 
-// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard. A cluster that is down refuses it.
+// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard. A
+// cluster that is down refuses it.
 func (n *node) mark(resource, id string, least time.Duration) (_ time.Duration, ok bool) {
 	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 	keys := []string{n.keyspace().Lock(resource), n.keyspace().Readers(resource)}

@@ -22,7 +22,8 @@ var deadHolder = fault{"holder died", 1, func(x *nemesis) bool {
 	}) == nil
 }}
 
-// blur returns how exact the place of a fair call is that begins now: two round trips, and those that a new pool takes to connect.
+// blur returns how exact the place of a fair call is that begins now: two round trips, and those
+// that a new pool takes to connect.
 func (c *client) blur() time.Duration {
 	trips := time.Duration(2)
 	if c.pool.Load().answered.ago().Abs() > time.Minute { // an idle pool closes its connections
@@ -31,7 +32,8 @@ func (c *client) blur() time.Duration {
 	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
 }
 
-// inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu must be held.
+// inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu
+// must be held.
 func (k *checker) inOrder(w *waiting) {
 	if k.w.plan.Class != calm || !w.fair {
 		return
@@ -44,8 +46,8 @@ func (k *checker) inOrder(w *waiting) {
 	}
 }
 
-// hasPlace returns whether the nodes know when a fair call came. Behind an unfair call of its process, it has to wait for that one's turn.
-// k.mu must be held.
+// hasPlace returns whether the nodes know when a fair call came. Behind an unfair call of its
+// process, it has to wait for that one's turn. k.mu must be held.
 func (k *checker) hasPlace(w *waiting) bool {
 	for other := range k.calls {
 		if other.c == w.c && !other.fair && other.began <= w.began && other.meets(w) {
@@ -66,7 +68,8 @@ func (w *waiting) leaves() bool {
 	return w.ctx.Err() != nil || w.c.gone() || w.limit > 0 && w.c.w.now()-w.began >= w.limit
 }
 
-// multiInsists is how long a fair call for several resources keeps later calls from the free ones, before it first lets them pass.
+// multiInsists is how long a fair call for several resources keeps later calls from the free ones,
+// before it first lets them pass.
 const multiInsists = time.Second
 
 func (w *waiting) mayYield(now time.Duration) bool {

@@ -8,11 +8,13 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An owner is a valid handle, work that the
-// library has started and whose deadline has not passed, or a minimum hold. k.mu must be held.
+// owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An
+// owner is a valid handle, work that the library has started and whose deadline has not passed, or
+// a minimum hold. k.mu must be held.
 func (k *checker) owns(h *hold) time.Duration { return max(k.ownsWhileAlive(h), k.onceLeft(h)) }
 
-// onceLeft returns the rest of a WithOnce. It lasts whatever becomes of the process, but is measured by its clock. k.mu must be held.
+// onceLeft returns the rest of a WithOnce. It lasts whatever becomes of the process, but is
+// measured by its clock. k.mu must be held.
 func (k *checker) onceLeft(h *hold) time.Duration {
 	if h.onceUntil == 0 || !k.w.plan.durable() || k.tampered[h.Token()] != untouched || h.corrected() || h.clouded() {
 		return 0
@@ -56,7 +58,8 @@ func (k *checker) holdEnd(h *hold) time.Duration {
 	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond
 }
 
-// onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it has none.
+// onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it
+// has none.
 func (k *checker) onceEnd(h *hold) time.Duration {
 	if !h.runsOnce() {
 		return 0
@@ -91,8 +94,8 @@ func (k *checker) overlaps(h *hold) {
 	}
 }
 
-// covered checks that a majority keeps others out for as long as h counts as an owner. It needs no rival to find a key that was released
-// or shortened too early. k.mu must be held.
+// covered checks that a majority keeps others out for as long as h counts as an owner. It needs no
+// rival to find a key that was released or shortened too early. k.mu must be held.
 func (k *checker) covered(h *hold) {
 	left := k.owns(h)
 	if left <= 0 || !k.w.plan.durable() {
@@ -112,7 +115,8 @@ func (k *checker) covered(h *hold) {
 	}
 }
 
-// keepsOut returns for how long a key keeps the token's rivals out. A revocation mark does that, too.
+// keepsOut returns for how long a key keeps the token's rivals out. A revocation mark does that,
+// too.
 func (n *node) keepsOut(key, token string) (left time.Duration) {
 	m, key := n.master(), n.slot.Tag+key
 	m.Do(func() {

@@ -7,7 +7,8 @@ import (
 	"github.com/redlock/redlock/internal/permit"
 )
 
-// To the checker each permit is a resource, so all rules for locks apply to it. This file has what concerns a semaphore as a whole.
+// To the checker each permit is a resource, so all rules for locks apply to it. This file has what
+// concerns a semaphore as a whole.
 
 // semaphore is the resource that calls with permits ask for.
 const semaphore = "sem"
@@ -19,8 +20,8 @@ func lockedBy(h *hold) []string {
 	return resources
 }
 
-// counted checks that the shared semaphore has no more owners than the largest limit that any of them has asked for. It does not go by the numbers of
-// their permits. k.mu must be held.
+// counted checks that the shared semaphore has no more owners than the largest limit that any of
+// them has asked for. It does not go by the numbers of their permits. k.mu must be held.
 func (k *checker) counted() {
 	owners, limit := map[*hold]bool{}, 0
 	for _, h := range k.held {
@@ -33,10 +34,12 @@ func (k *checker) counted() {
 	}
 }
 
-// searchTrips is for how many round trips a call may ask for other permits, while one is free: see internal/permit/search.go.
+// searchTrips is for how many round trips a call may ask for other permits, while one is free: see
+// internal/permit/search.go.
 const searchTrips = 1 + 2*time.Duration(permit.Brief)
 
-// asksForPermit is asks for each permit of a semaphore: none of them may stay free while the call waits.
+// asksForPermit is asks for each permit of a semaphore: none of them may stay free while the call
+// waits.
 func (k *checker) asksForPermit(ctx context.Context, c *client, what call) (answered func(got bool)) {
 	var each []func(bool)
 	for i := range what.permits {
@@ -51,7 +54,8 @@ func (k *checker) asksForPermit(ctx context.Context, c *client, what call) (answ
 	}
 }
 
-// searchTime returns how long a call may be busy with another permit. A split vote for that one waits for the last node.
+// searchTime returns how long a call may be busy with another permit. A split vote for that one
+// waits for the last node.
 func (k *checker) searchTime() time.Duration {
 	d := searchTrips * 2 * k.w.plan.Delay
 	if k.w.plan.Class != calm {

@@ -18,14 +18,16 @@ type plan struct {
 	Workers     int // of each client
 	TTL         time.Duration
 	NodeTimeout time.Duration // of a node that the quorum can spare
-	// Impatient means that NodeTimeout is that of any other node, too: the clients pass WithNodeTimeout, even if that is the default.
+	// Impatient means that NodeTimeout is that of any other node, too: the clients pass
+	// WithNodeTimeout, even if that is the default.
 	Impatient bool
 	Retry     time.Duration
 	Time      time.Duration // virtual
 	Delay     time.Duration // one way, on average
 	Calm      time.Duration // between faults, on average
 	Failover  time.Duration // for how long an old master may go on; 0: the nodes have no replicas
-	// Bounded means that the masters have min-replicas-to-write, so clients can tell an old one, however long it goes on.
+	// Bounded means that the masters have min-replicas-to-write, so clients can tell an old one,
+	// however long it goes on.
 	Bounded    bool
 	Clocks     time.Duration // by how much the nodes' clocks are wrong, at most
 	Wall       time.Duration // by how much the first client's wall clock is wrong
@@ -38,11 +40,13 @@ type plan struct {
 	HandsOver  bool          // some locks are handed over to other clients
 	BestEffort bool          // the clients have no restart guard
 	Spellings  bool          // each client names and orders the nodes in a way of its own
-	// Rate is how much faster the nodes' clocks run than the clients' clocks: less than the drift factor.
+	// Rate is how much faster the nodes' clocks run than the clients' clocks: less than the drift
+	// factor.
 	Rate float64
 }
 
-// class is a kind of schedule. It says what goes wrong, and what must hold besides the promises that always hold.
+// class is a kind of schedule. It says what goes wrong, and what must hold besides the promises
+// that always hold.
 type class string
 
 const (
@@ -55,15 +59,19 @@ const (
 	clocks    class = "clocks"    // nodes' clocks step and run at wrong rates
 	amnesia   class = "amnesia"   // many nodes forget, at once or one after the other
 	alone     class = "alone"     // the only node fails over, again and again: no lock is lost
-	// In operator, locks are revoked and deleted, pools end, and clients have other settings; nodes and machines are well.
+	// In operator, locks are revoked and deleted, pools end, and clients have other settings; nodes
+	// and machines are well.
 	operator class = "operator"
-	// In rollout, all nodes restart, one by one or at once, without waiting for votes: no lock is lost.
+	// In rollout, all nodes restart, one by one or at once, without waiting for votes: no lock is
+	// lost.
 	rollout class = "rollout"
 	// In paced, each node restarts when the previous one votes: no lock is lost, no call fails.
 	paced class = "paced"
-	// everyday has short stalls, small clock steps and a dead minority: no lock is lost, calls fail only in a stall.
+	// everyday has short stalls, small clock steps and a dead minority: no lock is lost, calls fail
+	// only in a stall.
 	everyday class = "everyday"
-	// In busy, nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails.
+	// In busy, nodes are far away and busy with the many callers of the clients: no lock is lost,
+	// no call fails.
 	busy class = "busy"
 )
 
@@ -176,14 +184,17 @@ func (p plan) warmUp() time.Duration { return 16 * p.NodeTimeout }
 // wait returns for how long a node that forgot its locks has no vote, generously.
 func (p plan) wait() time.Duration { return (p.TTL + p.Failover) * 5 / 4 }
 
-// farthest returns the longest delay at which the nodes answer in time, also for a lock with half the TTL.
+// farthest returns the longest delay at which the nodes answer in time, also for a lock with half
+// the TTL.
 func (p plan) farthest() time.Duration { return min(p.NodeTimeout, p.TTL/8) / 6 }
 
-// burden turns p into a plan of class busy. A node answers in time, even behind a full pipeline of another client.
+// burden turns p into a plan of class busy. A node answers in time, even behind a full pipeline of
+// another client.
 func (p *plan) burden(r *rand.Rand) {
 	p.Class, p.Clients = busy, 2
 	p.Nodes, p.Need, p.Failover = 3, 2, 0
-	// A lock's time begins when its first request leaves. By then one node may be a second behind another.
+	// A lock's time begins when its first request leaves. By then one node may be a second behind
+	// another.
 	p.TTL, p.NodeTimeout, p.Time = 2*time.Second, 250*time.Millisecond, 5*time.Second
 	p.Callers = pick(r, []int{500, 2000, 8000})
 	p.Delay = pick(r, []time.Duration{100 * time.Microsecond, 10 * time.Millisecond, 80 * time.Millisecond})

@@ -15,7 +15,8 @@ type outcome struct {
 	Found []Violation
 }
 
-// warmUp makes the schedules after it repeatable. A process does some things only once, and these use random numbers, too.
+// warmUp makes the schedules after it repeatable. A process does some things only once, and these
+// use random numbers, too.
 func warmUp(t *testing.T) { play(t, 32, nil) }
 
 // play runs the schedule of a seed in a bubble.

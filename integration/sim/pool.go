@@ -46,7 +46,8 @@ func (m *moment) ago() time.Duration {
 
 func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
 
-// begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps its locks.
+// begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps
+// its locks.
 func (c *client) begin() {
 	if c.w.plan.BestEffort {
 		c.beginWith(redlock.WithBestEffort())
@@ -129,7 +130,8 @@ func noMaintenance() *maintnotifications.Config {
 	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }
 
-// redeploy ends the client's pool in the background, and then makes a new one. It returns false if that is not possible now.
+// redeploy ends the client's pool in the background, and then makes a new one. It returns false if
+// that is not possible now.
 func (c *client) redeploy(grace time.Duration) bool {
 	p := c.pool.Load()
 	if p.refuses.ago() >= 0 || c.machine.standing() > 0 || c.gone() {

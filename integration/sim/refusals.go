@@ -12,10 +12,12 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// A refusal is true: ErrHeld means that somebody else has the resource, or is taking it. These checks go by what the servers had stored when
-// they ran the client's requests, and by the pool's other calls. What the pool itself has given up is nobody's.
+// A refusal is true: ErrHeld means that somebody else has the resource, or is taking it. These
+// checks go by what the servers had stored when they ran the client's requests, and by the pool's
+// other calls. What the pool itself has given up is nobody's.
 
-// claim is a call from its start until it has failed or unlocked. The checker's mutex guards its maps.
+// claim is a call from its start until it has failed or unlocked. The checker's mutex guards its
+// maps.
 type claim struct {
 	call
 	pool   *pool
@@ -57,8 +59,8 @@ func (k *checker) claims(p *pool, what call) (c *claim, over func()) {
 	}
 }
 
-// meets notes what a server has in the way of a client's calls, as far as a command of that client names their keys. Call it before and
-// after the command, which may make an offer to a waiter.
+// meets notes what a server has in the way of a client's calls, as far as a command of that client
+// names their keys. Call it before and after the command, which may make an offer to a waiter.
 func (k *checker) meets(asker *client, n *node, s *peer.Server, command []string) {
 	if command[0] != "evalsha" {
 		return
@@ -138,7 +140,8 @@ func (k *checker) truthful(c *claim, err error) {
 	}
 }
 
-// wasBlocked returns whether somebody else was in the way of one of the call's resources, or of all its permits.
+// wasBlocked returns whether somebody else was in the way of one of the call's resources, or of all
+// its permits.
 func (c *claim) wasBlocked() bool {
 	isTaken := func(r string) bool { return c.ours[r] || c.theirs[r] }
 	if c.permits > 0 {
@@ -147,13 +150,15 @@ func (c *claim) wasBlocked() bool {
 	return slices.ContainsFunc(c.wanted, isTaken)
 }
 
-// namesItself returns whether the holder can only be an attempt that the call's own pool has given up. Of several readers, a node may name any.
+// namesItself returns whether the holder can only be an attempt that the call's own pool has given
+// up. Of several readers, a node may name any.
 func (c *claim) namesItself(h *redlock.Holder) bool {
 	return h != nil && h.Label == c.pool.label && !h.Reads && !h.Revoked && len(c.ours) == 0
 }
 
-// someoneTold checks the results of simultaneous calls for a free resource, of which none has got it. Each may have met a key that another
-// one had given up, and cannot tell that from a holder. But one of them must report a failure.
+// someoneTold checks the results of simultaneous calls for a free resource, of which none has got
+// it. Each may have met a key that another one had given up, and cannot tell that from a holder.
+// But one of them must report a failure.
 func (k *checker) someoneTold(names []string, errs []error) {
 	isFailure := func(err error) bool { return !errors.Is(err, redlock.ErrHeld) || isCtxError(err) }
 	if !slices.ContainsFunc(errs, isFailure) {

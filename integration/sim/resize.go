@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// leaseRange has the extremes of what ExtendFor was given; 0 before the first call. The checker's mutex is held to write it.
+// leaseRange has the extremes of what ExtendFor was given; 0 before the first call. The checker's
+// mutex is held to write it.
 type leaseRange struct{ shortest, longest atomic.Int64 }
 
 func (h *hold) shortestLease() time.Duration {
@@ -18,20 +19,23 @@ func (h *hold) longestLease() time.Duration {
 	return max(time.Duration(h.resized.longest.Load()), h.lease)
 }
 
-// leaseMayBeOver returns whether the shortest lease that the lock has had may have reached its grace, or its end.
+// leaseMayBeOver returns whether the shortest lease that the lock has had may have reached its
+// grace, or its end.
 func (h *hold) leaseMayBeOver() bool {
 	return h.c.w.now()-h.began >= h.root.shortestLease()*98/100-2*time.Millisecond-h.root.grace
 }
 
-// outranLongerLease returns whether a lease may be over while the nodes have yet to confirm a longer one. If that one is above the guard, it
-// lives by renewals, so the lock reports a missing renewal and not the end of its lease.
+// outranLongerLease returns whether a lease may be over while the nodes have yet to confirm a
+// longer one. If that one is above the guard, it lives by renewals, so the lock reports a missing
+// renewal and not the end of its lease.
 func (h *hold) outranLongerLease() bool {
 	root := h.root
 	isUnderWay := root.extended.ago().Abs() < h.c.w.plan.NodeTimeout
 	return root.shortestLease() < root.longestLease() && root.longestLease() > h.c.guard && isUnderWay && h.leaseMayBeOver()
 }
 
-// resize calls ExtendFor several times, for leases on both sides of the guard, beside whatever else happens to the lock.
+// resize calls ExtendFor several times, for leases on both sides of the guard, beside whatever else
+// happens to the lock.
 func (c *client) resize(r *rand.Rand, h *hold, calls int) {
 	p := c.w.plan
 	for range calls {
@@ -47,7 +51,8 @@ func (c *client) resize(r *rand.Rand, h *hold, calls int) {
 	}
 }
 
-// resizing notes that a lock's lease is about to be d. Its work then has no right to a later deadline that it has seen before.
+// resizing notes that a lock's lease is about to be d. Its work then has no right to a later
+// deadline that it has seen before.
 func (k *checker) resizing(h *hold, d time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -80,8 +85,8 @@ func resizedLease(s *stage) {
 	})
 }
 
-// longerLeaseTooLate cuts a lease to little more than its grace, and asks for a long one before the nodes have answered. The grace is due
-// between their two answers, and must begin.
+// longerLeaseTooLate cuts a lease to little more than its grace, and asks for a long one before the
+// nodes have answered. The grace is due between their two answers, and must begin.
 func longerLeaseTooLate(s *stage) {
 	const trip = 100 * time.Millisecond
 	k := s.anyKind()

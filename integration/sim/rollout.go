@@ -14,7 +14,8 @@ var (
 	suddenRollout  = fault{"all nodes restarted at once", 2, func(x *nemesis) bool { x.bounce(x.w.nodes...); return true }}
 )
 
-// downtime is how long a node of a rollout is down at most. With default settings, locks on several nodes survive 2/3 TTL - F, less the time to reconnect.
+// downtime is how long a node of a rollout is down at most. With default settings, locks on several
+// nodes survive 2/3 TTL - F, less the time to reconnect.
 const downtime = 3 * time.Second
 
 // roll restarts the nodes one by one, and calls pace after each.
@@ -55,7 +56,8 @@ func (x *nemesis) bounce(nodes ...*node) {
 	}
 }
 
-// awaitVote paces a rollout as Kubernetes does: it starts a probe every few seconds, until one says that the node votes.
+// awaitVote paces a rollout as Kubernetes does: it starts a probe every few seconds, until one says
+// that the node votes.
 func (x *nemesis) awaitVote(n *node) {
 	w, period := x.w, between(x.rng, 2*time.Second, 5*time.Second)
 	for began := w.now(); !w.probe(n) && sleep(w.ctx, period); {

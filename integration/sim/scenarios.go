@@ -53,7 +53,8 @@ func shorterList(s *stage) {
 	s.visit(s.holder)
 }
 
-// wrongFounder lets a client with other settings be the first to see that a majority has restarted empty.
+// wrongFounder lets a client with other settings be the first to see that a majority has restarted
+// empty.
 func wrongFounder(s *stage) {
 	s.visit(s.holder)
 	s.pass(time.Second, 2*time.Second)
@@ -66,8 +67,9 @@ func wrongFounder(s *stage) {
 	s.visit(s.rival)
 }
 
-// oldMaster freezes the only master until its successor has granted a lock. Then a client reaches the old one. Its INFO shows the lag in
-// Valkey's format, or none: acknowledgements have waited in its sockets.
+// oldMaster freezes the only master until its successor has granted a lock. Then a client reaches
+// the old one. Its INFO shows the lag in Valkey's format, or none: acknowledgements have waited in
+// its sockets.
 func oldMaster(s *stage, valkey bool) {
 	n := s.nodes[0]
 	forbidden := pick(s.r, [][]string{nil, {"wait"}, {"wait", "publish"}}) // by the ACL rule
@@ -94,7 +96,8 @@ func oldMaster(s *stage, valkey bool) {
 	})
 }
 
-// majoritySteps makes a held lock's keys expire on a majority. Once the holder has had time to notice, a new client asks.
+// majoritySteps makes a held lock's keys expire on a majority. Once the holder has had time to
+// notice, a new client asks.
 func majoritySteps(s *stage) {
 	s.hold(s.holder, s.anyKind(), func(*hold) {
 		s.age()
@@ -140,16 +143,19 @@ func (s *stage) notices(fault func(size time.Duration)) {
 	})
 }
 
-// age lets a pool grow older. Mostly it is then new, or a guard old: its first readings of the clocks are fresh, or about to be dropped.
+// age lets a pool grow older. Mostly it is then new, or a guard old: its first readings of the
+// clocks are fresh, or about to be dropped.
 func (s *stage) age() {
 	age := pick(s.r, []time.Duration{time.Second, s.plan.TTL, between(s.r, time.Second, 2*s.plan.TTL)})
 	s.pass(age-time.Second/2, age+time.Second/2)
 }
 
-// noticing returns how long a pool may take to notice a wrong clock: until its next reading, and to compare the other clocks.
+// noticing returns how long a pool may take to notice a wrong clock: until its next reading, and to
+// compare the other clocks.
 func (p plan) noticing() time.Duration { return time.Second + 5*p.NodeTimeout }
 
-// lateTopUp lets Extend overtake the request that gives the rest of a lease to a slow node. Another node misses that Extend.
+// lateTopUp lets Extend overtake the request that gives the rest of a lease to a slow node. Another
+// node misses that Extend.
 func lateTopUp(s *stage) {
 	const ms = time.Millisecond
 	slow, absent := s.holder.links[2], s.holder.links[1]
@@ -171,7 +177,8 @@ func lateTopUp(s *stage) {
 	})
 }
 
-// adopterCutOff cuts an adopter off after its requests have arrived. Another one asks meanwhile, and again afterwards.
+// adopterCutOff cuts an adopter off after its requests have arrived. Another one asks meanwhile,
+// and again afterwards.
 func adopterCutOff(s *stage) {
 	s.visit(s.rival)
 	o := s.handOff()
@@ -209,7 +216,8 @@ func usedHandoff(s *stage) {
 	s.third.adopt(s.r, o, func(*hold) {})
 }
 
-// handoffLimit hands off a lock with a limit while a node is down. The string is presented after that limit.
+// handoffLimit hands off a lock with a limit while a node is down. The string is presented after
+// that limit.
 func handoffLimit(s *stage) {
 	pick(s.r, s.nodes).crash()
 	k, limit := exclusive(), between(s.r, 4*time.Second, s.plan.TTL)

@@ -18,8 +18,9 @@ var bestEffortScenarios = []*scenario{
 	{"stray-best-effort", amnesia, func(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{3, 5}) }, strayBestEffort},
 }
 
-// bestEffort is the life of a keyspace that begins without a guard. Whatever all its servers have been through, the next try locks. Then a
-// client turns the guard on under a held lock. The checker's rules for owners assume a guard, so the scenario judges that pool itself.
+// bestEffort is the life of a keyspace that begins without a guard. Whatever all its servers have
+// been through, the next try locks. Then a client turns the guard on under a held lock. The
+// checker's rules for owners assume a guard, so the scenario judges that pool itself.
 func bestEffort(s *stage) {
 	p := s.uncheckedPool(redlock.WithBestEffort())
 	defer p.end(0)
@@ -45,8 +46,8 @@ func bestEffort(s *stage) {
 	})
 }
 
-// forgottenOption runs a pool that names no guard beside a best-effort service. It may have begun its first wait before the service's
-// first lock.
+// forgottenOption runs a pool that names no guard beside a best-effort service. It may have begun
+// its first wait before the service's first lock.
 func forgottenOption(s *stage) {
 	flushAll(s)
 	// A client that names the guard does turn it on.
@@ -72,8 +73,9 @@ func forgottenOption(s *stage) {
 }
 
 // strayBestEffort leaves the fence counter of a best-effort lock on a minority of new servers. That
-// may be a service that has got more servers, so a pool that names no guard is refused. Once another
-// server shows a client with a guard, the lock was a stray's, and the pool has to take all servers.
+// may be a service that has got more servers, so a pool that names no guard is refused. Once
+// another server shows a client with a guard, the lock was a stray's, and the pool has to take all
+// servers.
 func strayBestEffort(s *stage) {
 	flushAll(s)
 	for _, n := range s.nodes[:1+s.r.IntN(len(s.nodes)/2)] {

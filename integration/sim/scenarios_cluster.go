@@ -30,7 +30,8 @@ func anyVotes(p *plan, r *rand.Rand) {
 	p.Nodes = pick(r, []int{1, 3})
 }
 
-// partialCoverage is a cluster with three votes that holds elections, and in which most masters go on without the rest.
+// partialCoverage is a cluster with three votes that holds elections, and in which most masters go
+// on without the rest.
 func partialCoverage(p *plan, r *rand.Rand) {
 	oneVote(p, r)
 	p.Nodes, p.Cluster.Replicas = 3, 2
@@ -43,7 +44,8 @@ func smallerSuccessor(p *plan, r *rand.Rand) {
 	p.Cluster.Successor = 1
 }
 
-// shard returns the first node's shard, and the other two masters. No check expects the cluster to be reachable from then on.
+// shard returns the first node's shard, and the other two masters. No check expects the cluster to
+// be reachable from then on.
 func (s *stage) shard() (_ shard, second, third *peer.ClusterNode) {
 	first := s.nemesis.shardOf(s.nodes[0])
 	first.stops(s.plan.Time)
@@ -51,7 +53,8 @@ func (s *stage) shard() (_ shard, second, third *peer.ClusterNode) {
 	return first, others[0], others[1]
 }
 
-// abandonedMigration leaves the slot with its marker, and without the keys of a holder that sees nothing of it.
+// abandonedMigration leaves the slot with its marker, and without the keys of a holder that sees
+// nothing of it.
 func abandonedMigration(s *stage) {
 	first, target, _ := s.shard()
 	s.hold(s.holder, s.anyKind(), func(*hold) {
@@ -65,7 +68,8 @@ func abandonedMigration(s *stage) {
 	s.visit(s.rival)
 }
 
-// masterCutOff leaves a holder alone with a master that is replaced, and goes on. A rival reaches all the others.
+// masterCutOff leaves a holder alone with a master that is replaced, and goes on. A rival reaches
+// all the others.
 func masterCutOff(s *stage) {
 	first, _, _ := s.shard()
 	defer first.master.Rejoin()
@@ -79,7 +83,8 @@ func masterCutOff(s *stage) {
 	})
 }
 
-// partialTakeover gives the old master and the new one a witness each. The holder is on one side, and a rival on the other.
+// partialTakeover gives the old master and the new one a witness each. The holder is on one side,
+// and a rival on the other.
 func partialTakeover(s *stage) {
 	first, told, untold := s.shard()
 	defer first.master.Rejoin()
@@ -97,7 +102,8 @@ func partialTakeover(s *stage) {
 	})
 }
 
-// deadFormerMaster loses a zone with a server of each shard, while a master that died earlier is still listed. Two votes must go on.
+// deadFormerMaster loses a zone with a server of each shard, while a master that died earlier is
+// still listed. Two votes must go on.
 func deadFormerMaster(s *stage) {
 	first, second, third := s.shard()
 	s.visit(s.holder)
@@ -112,7 +118,8 @@ func deadFormerMaster(s *stage) {
 	}
 }
 
-// seedMoves points the only seed at an empty cluster with fewer shards, while the old one runs and a lock is held there.
+// seedMoves points the only seed at an empty cluster with fewer shards, while the old one runs and
+// a lock is held there.
 func seedMoves(s *stage) {
 	s.shard()
 	s.cluster.pointSeed(s.clients...)
@@ -127,8 +134,8 @@ func seedMoves(s *stage) {
 	s.visit(s.holder)
 }
 
-// longWork runs to completion after its caller has hung up, and is renewed several times. Then a lease must give its grace: no renewal wakes
-// the watchdog for that by chance.
+// longWork runs to completion after its caller has hung up, and is renewed several times. Then a
+// lease must give its grace: no renewal wakes the watchdog for that by chance.
 func longWork(s *stage) {
 	ctx, hangUp := context.WithCancel(s.ctx)
 	defer hangUp()
@@ -140,7 +147,8 @@ func longWork(s *stage) {
 	s.hold(s.holder, k, func(h *hold) { s.holder.stay(h, k.lease) })
 }
 
-// shortWait asks with a WithMaxWait that is over before the pool has connected: for a free resource, and for one that is held.
+// shortWait asks with a WithMaxWait that is over before the pool has connected: for a free
+// resource, and for one that is held.
 func shortWait(s *stage) {
 	k := exclusive()
 	k.maxWait = between(s.r, 1, s.plan.Delay)

@@ -9,7 +9,8 @@ var delayScenarios = []*scenario{
 	{"late-reader", isolation, func(p *plan, r *rand.Rand) { anySize(p, r); p.Delay = min(p.Delay, time.Millisecond) }, lateReader},
 }
 
-// lateReader stops a process after the requests of its TryLock have left. The grants arrive in time, and are read late.
+// lateReader stops a process after the requests of its TryLock have left. The grants arrive in
+// time, and are read late.
 func lateReader(s *stage) {
 	s.visit(s.holder)
 	s.pass(300*time.Millisecond, 400*time.Millisecond) // between two readings of the clocks

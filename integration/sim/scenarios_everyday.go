@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// In these scenarios nothing rare happens, so no lock is lost, no node waits, and every refusal is true.
+// In these scenarios nothing rare happens, so no lock is lost, no node waits, and every refusal is
+// true.
 var everydayScenarios = []*scenario{
 	{"daily-job-in-stall", everyday, oneBestEffort, dailyJobInStall},
 	{"try-in-stall", everyday, oneBestEffort, retryInStall},
@@ -37,7 +38,8 @@ func anySetting(p *plan, r *rand.Rand) {
 	p.Delay = min(p.Delay, p.farthest())
 }
 
-// eachRecovery connects the clients, and then plays a step a dozen times, each when they have recovered from the last.
+// eachRecovery connects the clients, and then plays a step a dozen times, each when they have
+// recovered from the last.
 func (s *stage) eachRecovery(step func()) {
 	for _, c := range s.clients {
 		s.visit(c)
@@ -146,8 +148,8 @@ func unlockInStall(s *stage) {
 	})
 }
 
-// waiterLeavesInStall lets a call give up in a stall, before the nodes have queued it. The resource is freed and offered to it. Then the same
-// pool asks again.
+// waiterLeavesInStall lets a call give up in a stall, before the nodes have queued it. The resource
+// is freed and offered to it. Then the same pool asks again.
 func waiterLeavesInStall(s *stage) {
 	s.eachRecovery(func() {
 		k := call{method: byTry, names: s.callForFree(s.r).names[:1]}
@@ -165,7 +167,8 @@ func waiterLeavesInStall(s *stage) {
 	})
 }
 
-// lateAcquire lets an acquire arrive after its release, which has taken a new connection. Then the same pool asks again.
+// lateAcquire lets an acquire arrive after its release, which has taken a new connection. Then the
+// same pool asks again.
 func lateAcquire(s *stage) {
 	s.eachRecovery(func() {
 		k := s.callForFree(s.r)
@@ -176,7 +179,8 @@ func lateAcquire(s *stage) {
 	})
 }
 
-// splitLeftovers leaves each of three hosts with an abandoned key on another node. Then all ask again.
+// splitLeftovers leaves each of three hosts with an abandoned key on another node. Then all ask
+// again.
 func splitLeftovers(s *stage) {
 	const behind = 20 * time.Millisecond
 	s.eachRecovery(func() {
@@ -188,8 +192,9 @@ func splitLeftovers(s *stage) {
 	})
 }
 
-// abandon has clients make a call whose first requests arrive late, and on each node by so much later still. It returns once the calls have
-// ended, and the earliest of these requests have arrived.
+// abandon has clients make a call whose first requests arrive late, and on each node by so much
+// later still. It returns once the calls have ended, and the earliest of these requests have
+// arrived.
 func (s *stage) abandon(k call, late time.Duration, further map[*client][]time.Duration) {
 	s.stalled.Store(int64(s.now() + 2*late))
 	var calls sync.WaitGroup
@@ -207,8 +212,8 @@ func (s *stage) abandon(k call, late time.Duration, further map[*client][]time.D
 	calls.Wait()
 }
 
-// clockSetBack sets a server's clock back a little, once in each wait, while as many nodes are dead as may be. The held lock must last, and
-// old and new processes must go on locking.
+// clockSetBack sets a server's clock back a little, once in each wait, while as many nodes are dead
+// as may be. The held lock must last, and old and new processes must go on locking.
 func clockSetBack(s *stage) {
 	nodes := s.shuffled(s.nodes)
 	s.visit(s.rival)
@@ -231,7 +236,8 @@ func clockSetBack(s *stage) {
 	})
 }
 
-// mustLockAtOnce checks that each client gets a free resource at its first try. Guests end afterwards.
+// mustLockAtOnce checks that each client gets a free resource at its first try. Guests end
+// afterwards.
 func (s *stage) mustLockAtOnce(clients ...*client) {
 	for _, c := range clients {
 		s.hold(c, call{method: byTry, names: []string{"free" + c.name}}, func(*hold) {})

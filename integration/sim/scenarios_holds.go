@@ -11,7 +11,8 @@ var holdScenarios = []*scenario{
 	{"longer-lease-too-late", calm, nearby, longerLeaseTooLate},
 }
 
-// minHold ends a process long before its minimum hold is over: after its work, which WithMaxHold may end, or with WithOnce in the middle of it.
+// minHold ends a process long before its minimum hold is over: after its work, which WithMaxHold
+// may end, or with WithOnce in the middle of it.
 func minHold(s *stage) {
 	k := s.anyKind()
 	k.minHold = pick(s.r, []time.Duration{500 * time.Millisecond, between(s.r, s.plan.TTL, 8*s.plan.TTL)})
@@ -42,7 +43,8 @@ func minHoldInRollout(s *stage) {
 	s.freeAfter(got, k.minHold)
 }
 
-// longLease holds a lease above the guard to its end. Its process may die, before or after the nodes have restarted.
+// longLease holds a lease above the guard to its end. Its process may die, before or after the
+// nodes have restarted.
 func longLease(s *stage) {
 	k := s.anyKind()
 	k.lease = between(s.r, 8*s.plan.TTL, 10*s.plan.TTL)
@@ -59,7 +61,8 @@ func longLease(s *stage) {
 	})
 }
 
-// longLeaseEndsEarly revokes such a lease, or hands it off and dies. Either frees it within a guard.
+// longLeaseEndsEarly revokes such a lease, or hands it off and dies. Either frees it within a
+// guard.
 func longLeaseEndsEarly(s *stage) {
 	k := s.anyKind()
 	k.lease = time.Hour
@@ -76,7 +79,8 @@ func longLeaseEndsEarly(s *stage) {
 	})
 }
 
-// freeAfter checks that a resource that was locked at some moment becomes free d later, within the drift.
+// freeAfter checks that a resource that was locked at some moment becomes free d later, within the
+// drift.
 func (s *stage) freeAfter(locked, d time.Duration) {
 	allowance := d/100 + 2*s.plan.NodeTimeout
 	s.freeBetween(locked+d-allowance, locked+d+allowance)

@@ -23,8 +23,8 @@ var mistakeScenarios = []*scenario{
 	{"shutdown-during-a-job", calm, anySize, shutdownDuringAJob},
 }
 
-// founderWithoutQuorum lets the first client after "redlock init" for one node list three. Each further name leads to the same server, or
-// to one that never answers.
+// founderWithoutQuorum lets the first client after "redlock init" for one node list three. Each
+// further name leads to the same server, or to one that never answers.
 func founderWithoutQuorum(s *stage) {
 	first := s.third.links[0]
 	operator := first.redis()
@@ -50,8 +50,9 @@ func founderWithoutQuorum(s *stage) {
 	s.visit(s.holder)
 }
 
-// assumedGuard runs a command without --guard on servers that have only a fence counter, as services of an earlier release leave it if
-// they have no guard. Then a client that was given one turns it on.
+// assumedGuard runs a command without --guard on servers that have only a fence counter, as
+// services of an earlier release leave it if they have no guard. Then a client that was given one
+// turns it on.
 func assumedGuard(s *stage) {
 	stripe := pick(s.r, fence.StripeNames[:])
 	for _, n := range s.nodes {

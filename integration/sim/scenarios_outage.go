@@ -16,8 +16,9 @@ var outageScenarios = []*scenario{
 	{"forgotten-job", amnesia, func(p *plan, _ *rand.Rand) { p.Unused, p.Time = 1, 20*time.Minute }, forgottenJob},
 }
 
-// restartBesideDead has "redlock init" name the servers by IP address, and the services by host. So the roster has both kinds of name once a
-// server has restarted. Long after that, another one restarts while a minority is dead.
+// restartBesideDead has "redlock init" name the servers by IP address, and the services by host. So
+// the roster has both kinds of name once a server has restarted. Long after that, another one
+// restarts while a minority is dead.
 func restartBesideDead(s *stage) {
 	s.initBy(spelling{byIP: slices.Repeat([]bool{true}, s.plan.Nodes)})
 	nodes := s.shuffled(s.nodes)
@@ -50,8 +51,8 @@ func (s *stage) initBy(how spelling) {
 	}
 }
 
-// forgottenJob runs a job with the old list once, long after a server was replaced, and while a shared one is dead. Then the replaced server
-// is stopped. The service must go on without a pause.
+// forgottenJob runs a job with the old list once, long after a server was replaced, and while a
+// shared one is dead. Then the replaced server is stopped. The service must go on without a pause.
 func forgottenJob(s *stage) {
 	before, after := s.lists()
 	next := s.deploy(s.establish(before), after, s.overAWait())

@@ -8,8 +8,9 @@ import (
 
 var permitScenarios = []*scenario{{"semaphore", minority, anySize, fullSemaphore}}
 
-// fullSemaphore has all clients try for the permits at one instant, and each call must get one. Further calls are then refused. At last a
-// client that has waited takes over from a holder that unlocks or is killed.
+// fullSemaphore has all clients try for the permits at one instant, and each call must get one.
+// Further calls are then refused. At last a client that has waited takes over from a holder that
+// unlocks or is killed.
 func fullSemaphore(s *stage) {
 	for _, c := range s.clients {
 		s.visit(c)

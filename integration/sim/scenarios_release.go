@@ -7,8 +7,8 @@ var releaseScenarios = []*scenario{
 	{"loss-under-new-names", operator, nil, lossUnderNewNames},
 }
 
-// overtakenReader takes a long read lease while a node connects. There the renewal that stores the lease comes before the acquire, which is
-// denied because a writer waits by then.
+// overtakenReader takes a long read lease while a node connects. There the renewal that stores the
+// lease comes before the acquire, which is denied because a writer waits by then.
 func overtakenReader(s *stage) {
 	const ms = time.Millisecond
 	s.visit(s.rival)
@@ -33,7 +33,8 @@ func overtakenReader(s *stage) {
 	}
 }
 
-// lossUnderNewNames swaps the names of two servers, and deletes a lock on both. Only the answers to Unlock show that.
+// lossUnderNewNames swaps the names of two servers, and deletes a lock on both. Only the answers to
+// Unlock show that.
 func lossUnderNewNames(s *stage) {
 	s.visit(s.holder)
 	s.pass(time.Second, 2*time.Second)

@@ -60,7 +60,8 @@ func cron(s *stage) {
 	}
 }
 
-// becomeReady has only probes, or only a call of Ready, heal the nodes. Once they are content, locks must work.
+// becomeReady has only probes, or only a call of Ready, heal the nodes. Once they are content,
+// locks must work.
 func becomeReady(s *stage) {
 	nodes := s.restartAtLeast(1)
 	ctx, cancel := context.WithTimeout(s.ctx, s.plan.wait())
@@ -75,7 +76,8 @@ func becomeReady(s *stage) {
 	s.hold(s.holder, try(), func(*hold) {})
 }
 
-// wrongWallClock sets one machine's clock while nodes wait, unseen by any process. The machine runs a node, the jobs, or both.
+// wrongWallClock sets one machine's clock while nodes wait, unseen by any process. The machine runs
+// a node, the jobs, or both.
 func wrongWallClock(s *stage) {
 	s.restartAtLeast(s.plan.Need)
 	n, hosts := pick(s.r, s.nodes), pick(s.r, []struct{ node, jobs bool }{{true, false}, {false, true}, {true, true}})
@@ -111,7 +113,8 @@ func clocksCorrected(s *stage) {
 	s.visit(s.holder)
 }
 
-// badStamp damages the stamps of waiting nodes, or lets an older client begin their wait anew. That may cost one more wait.
+// badStamp damages the stamps of waiting nodes, or lets an older client begin their wait anew. That
+// may cost one more wait.
 func badStamp(s *stage) {
 	nodes := s.restartAtLeast(s.plan.Need)
 	_ = s.guest().job(try())
@@ -130,7 +133,8 @@ func badStamp(s *stage) {
 	s.mustRun()
 }
 
-// replayedNonce flushes waiting nodes, and at once repeats the request that began their wait. The wait must begin anew.
+// replayedNonce flushes waiting nodes, and at once repeats the request that began their wait. The
+// wait must begin anew.
 func replayedNonce(s *stage) {
 	s.visit(s.holder)
 	for _, n := range s.nodes {
@@ -147,8 +151,8 @@ func replayedNonce(s *stage) {
 	s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {})
 }
 
-// staleConfirmation restarts a node whose last confirmation of a lock is too old, or was followed by a denial. Then another node fails.
-// The first must not keep the lock alive.
+// staleConfirmation restarts a node whose last confirmation of a lock is too old, or was followed
+// by a denial. Then another node fails. The first must not keep the lock alive.
 func staleConfirmation(s *stage) {
 	n := s.nodes[0]
 	s.hold(s.holder, s.anyKind(), func(h *hold) {
@@ -171,7 +175,8 @@ func staleConfirmation(s *stage) {
 	})
 }
 
-// stepInWait steps the clock of a waiting node, which expires the key that it bridges. Its wait must begin anew.
+// stepInWait steps the clock of a waiting node, which expires the key that it bridges. Its wait
+// must begin anew.
 func stepInWait(s *stage) {
 	n := pick(s.r, s.nodes)
 	s.hold(s.holder, s.anyKind(), func(h *hold) {
@@ -204,8 +209,9 @@ func (s *stage) mustRevoke(h *hold) {
 	}
 }
 
-// wrongName lets one node's name lead to another node, to nothing, or to a server outside the list: an empty one, a replica, or one of
-// another keyspace. Old and new processes must not notice. Once the name is right again, the node must count.
+// wrongName lets one node's name lead to another node, to nothing, or to a server outside the list:
+// an empty one, a replica, or one of another keyspace. Old and new processes must not notice. Once
+// the name is right again, the node must count.
 func wrongName(s *stage) {
 	order := s.r.Perm(s.plan.Nodes)
 	n, other := s.nodes[order[0]], s.nodes[s.plan.Nodes]
@@ -235,7 +241,8 @@ func wrongName(s *stage) {
 		repair := n.misname(other, []*link{s.holder.links[n.index], s.rival.links[n.index], s.third.links[n.index]})
 		work()
 		repair()
-		// The other server crashes within its wait: a second voting server for one name would make two lists.
+		// The other server crashes within its wait: a second voting server for one name would make
+		// two lists.
 		s.nodes[s.plan.Nodes].crash()
 		if s.r.IntN(2) == 0 { // its pod has moved
 			n.crash()
@@ -252,7 +259,8 @@ func wrongName(s *stage) {
 	})
 }
 
-// movingName lets a holder reach one server only, under each name in turn. That must not keep its lock alive.
+// movingName lets a holder reach one server only, under each name in turn. That must not keep its
+// lock alive.
 func movingName(s *stage) {
 	nowhere := s.nodes[s.plan.Nodes]
 	nowhere.crash()

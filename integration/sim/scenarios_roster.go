@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// In these scenarios two lists differ in one address. Each has a majority that shares no server with a majority of the other.
+// In these scenarios two lists differ in one address. Each has a majority that shares no server
+// with a majority of the other.
 var rosterScenarios = []*scenario{
 	{"replaced-address", minority, oneSpare, replacedAddress},
 	{"reordered-lists", minority, oneSpare, reorderedLists},
@@ -25,7 +26,8 @@ func oneSpare(p *plan, r *rand.Rand) {
 	p.Nodes, p.Unused, p.Time = pick(r, []int{3, 3, 5}), 1, 20*time.Minute
 }
 
-// replacedAddress is a rolling deploy of a list with another address. Sometimes the old server is dead.
+// replacedAddress is a rolling deploy of a list with another address. Sometimes the old server is
+// dead.
 func replacedAddress(s *stage) {
 	before, after := s.lists()
 	old := s.establish(before)
@@ -37,7 +39,8 @@ func replacedAddress(s *stage) {
 	s.deploy(old, after, s.overAWait()).stop()
 }
 
-// reorderedLists replaces an address among clients that do not agree on the order of the nodes. The order alone must cost no vote.
+// reorderedLists replaces an address among clients that do not agree on the order of the nodes. The
+// order alone must cost no vote.
 func reorderedLists(s *stage) {
 	before, after := s.lists()
 	old := s.establish(before)
@@ -49,7 +52,8 @@ func reorderedLists(s *stage) {
 	s.mustAllVote(after)
 }
 
-// rolledBackAddress returns to the old list: from the middle of the deploy, or at any time after it.
+// rolledBackAddress returns to the old list: from the middle of the deploy, or at any time after
+// it.
 func rolledBackAddress(s *stage) {
 	before, after := s.lists()
 	old, next := s.establish(before), s.serve(after)
@@ -66,8 +70,9 @@ func rolledBackAddress(s *stage) {
 	s.deploy(next, before, s.overAWait()).stop()
 }
 
-// replacedUnderPartition cuts a holder off from half of the shared servers, where its key expires. With those and the new server, the new
-// list has a majority. Its client may lose the other half later, but not at its start: docs/safety.md assumes that.
+// replacedUnderPartition cuts a holder off from half of the shared servers, where its key expires.
+// With those and the new server, the new list has a majority. Its client may lose the other half
+// later, but not at its start: docs/safety.md assumes that.
 func replacedUnderPartition(s *stage) {
 	before, after := s.lists()
 	old, d := s.establish(before), 3*s.plan.wait()
@@ -147,7 +152,8 @@ func (s *stage) establish(l list) service {
 	return v
 }
 
-// deploy replaces a service by one with another list. Both run for the overlap. It returns once all nodes of the new list vote.
+// deploy replaces a service by one with another list. Both run for the overlap. It returns once all
+// nodes of the new list vote.
 func (s *stage) deploy(old service, l list, overlap time.Duration) service {
 	next := s.serve(l)
 	s.compete(overlap, old, next)

@@ -55,7 +55,8 @@ func staleSentinel(s *stage) {
 	s.neverDemote(toFirst.old.Store)
 }
 
-// replacedClient gives the holder a new Sentinel client for each connection. It reaches the new master only after that votes.
+// replacedClient gives the holder a new Sentinel client for each connection. It reaches the new
+// master only after that votes.
 func replacedClient(s *stage) {
 	const first, second = "first:6379", "second:6379"
 	var promoted moment
@@ -78,8 +79,8 @@ func replacedClient(s *stage) {
 	s.neverDemote(func(*process) { promoted.in(0) })
 }
 
-// neverDemote promotes a replica that lacks the holder's key. The old master keeps its connections and accepts writes, while a rival
-// asks the new one until it votes.
+// neverDemote promotes a replica that lacks the holder's key. The old master keeps its connections
+// and accepts writes, while a rival asks the new one until it votes.
 func (s *stage) neverDemote(promoted func(old *process)) {
 	n := s.nodes[0]
 	s.holder.begin()

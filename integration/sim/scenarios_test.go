@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// variants says how often a scenario is played, where twice is too few. integration/mutants removes the safety rules that these are for,
-// and the seeds draw which rule a play needs.
+// variants says how often a scenario is played, where twice is too few. integration/mutants removes
+// the safety rules that these are for, and the seeds draw which rule a play needs.
 var variants = map[class]int{
 	"forgotten-job":    6,
 	"wrong-wall-clock": 48, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,

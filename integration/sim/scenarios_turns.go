@@ -45,7 +45,8 @@ func zonesWithin(s *stage, farthest, timeouts time.Duration) {
 	}
 }
 
-// slowZone splits votes while two slow nodes wait for theirs. Other calls keep those busy, so the contenders' rounds end at different times.
+// slowZone splits votes while two slow nodes wait for theirs. Other calls keep those busy, so the
+// contenders' rounds end at different times.
 func slowZone(s *stage) {
 	for _, c := range s.clients {
 		s.visit(c)
@@ -69,7 +70,8 @@ func slowZone(s *stage) {
 	zonesWithin(s, s.plan.farthest()/2, 3*fewTimeouts)
 }
 
-// queue lines up fair readers and writers of old and new processes behind a holder. One has a wrong clock.
+// queue lines up fair readers and writers of old and new processes behind a holder. One has a wrong
+// clock.
 func queue(s *stage, leave func(holder *client)) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -89,7 +91,8 @@ func queue(s *stage, leave func(holder *client)) {
 	})
 }
 
-// newWaiter frees a resource while its first waiter has yet to subscribe. The holder asks again at once.
+// newWaiter frees a resource while its first waiter has yet to subscribe. The holder asks again at
+// once.
 func newWaiter(s *stage) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -118,7 +121,8 @@ func multiAmongReaders(s *stage) {
 	s.holdWithin(time.Second+30*s.plan.Delay, pick(s.r, []*client{s.rival, s.guest()}), fair(shared[:2]...), func(*hold) {})
 }
 
-// multiYields has a holder ask for a second resource, while a fair MultiLock waits for both. A strict order would be a deadlock.
+// multiYields has a holder ask for a second resource, while a fair MultiLock waits for both. A
+// strict order would be a deadlock.
 func multiYields(s *stage) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -130,7 +134,8 @@ func multiYields(s *stage) {
 	})
 }
 
-// manyReaders has one process read with options that give each call a lock of its own. They must not take turns.
+// manyReaders has one process read with options that give each call a lock of its own. They must
+// not take turns.
 func manyReaders(s *stage) {
 	k := exclusive()
 	k.reads, k.terms = true, pick(s.r, []terms{{maxHold: s.plan.TTL}, {lease: s.plan.TTL}, {minHold: time.Second}})
@@ -165,7 +170,8 @@ func writerCutOff(s *stage) {
 	})
 }
 
-// longRetry lets a call with long pauses meet a short outage. Other calls of its pool must not sit out its pause.
+// longRetry lets a call with long pauses meet a short outage. Other calls of its pool must not sit
+// out its pause.
 func longRetry(s *stage) {
 	s.visit(s.holder)
 	s.pass(time.Second, 2*time.Second)

@@ -27,7 +27,8 @@ func (s *stage) replaceMaster(ahead time.Duration) (old *process) {
 	return old
 }
 
-// lateReplicas promotes a replica that takes no writes until the others follow it. A lock must outlast that, whenever it is renewed.
+// lateReplicas promotes a replica that takes no writes until the others follow it. A lock must
+// outlast that, whenever it is renewed.
 func lateReplicas(s *stage) {
 	n := s.nodes[0]
 	setReplicas := func(count, refusal string) {
@@ -82,7 +83,8 @@ func failBackUnseen(s *stage) {
 	s.failBackUnderLock(s.replaceMaster(0))
 }
 
-// failBackUnderLock gives the node back to its old master, unnoticed by the holder of a lock. Afterwards the node must heal.
+// failBackUnderLock gives the node back to its old master, unnoticed by the holder of a lock.
+// Afterwards the node must heal.
 func (s *stage) failBackUnderLock(old *process) {
 	s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {
 		s.holder.machine.freeze(5 * time.Second)
@@ -93,7 +95,8 @@ func (s *stage) failBackUnderLock(old *process) {
 	s.holdWithin(2*s.plan.wait(), s.rival, exclusive(), func(*hold) {})
 }
 
-// backups copies the master's data as often as it has replicas, between two runs of a job. That is no fail-back.
+// backups copies the master's data as often as it has replicas, between two runs of a job. That is
+// no fail-back.
 func backups(s *stage) {
 	s.mustRun()
 	for range 3 {
@@ -104,7 +107,8 @@ func backups(s *stage) {
 	}
 }
 
-// slowSuccessor fails over to a clock that is almost a guard behind, and then loses all data. No client remembers a fence.
+// slowSuccessor fails over to a clock that is almost a guard behind, and then loses all data. No
+// client remembers a fence.
 func slowSuccessor(s *stage) {
 	n := s.nodes[0]
 	s.visit(s.holder)
@@ -127,7 +131,8 @@ func resumed(s *stage) {
 	}
 }
 
-// restartInPause restarts all nodes while the holder is paused with its clocks, after the rival has had its lock.
+// restartInPause restarts all nodes while the holder is paused with its clocks, after the rival has
+// had its lock.
 func restartInPause(s *stage) {
 	s.hold(s.holder, exclusive(), func(h *hold) {
 		s.pass(2*time.Second, 4*time.Second)

@@ -6,7 +6,8 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// reseated checks a change of a process's roster: a claim is served only after a guard and F of true time.
+// reseated checks a change of a process's roster: a claim is served only after a guard and F of
+// true time.
 func (k *checker) reseated(l *link, n *node, p *process, before string) {
 	was, is := k.w.parseRoster(before).Own, k.w.parseRoster(n.roster(p.server())).Own
 	if is.Record != was.Record {
@@ -23,8 +24,8 @@ func (k *checker) reseated(l *link, n *node, p *process, before string) {
 	k.look()
 }
 
-// lacksSeat returns whether no quorum can include a node's server, whatever its marker says. Either it waits for its seat, or a majority
-// of the other nodes has a later record of that seat.
+// lacksSeat returns whether no quorum can include a node's server, whatever its marker says. Either
+// it waits for its seat, or a majority of the other nodes has a later record of that seat.
 func (n *node) lacksSeat(s *peer.Server) bool {
 	own := n.w.parseRoster(n.roster(s)).Own
 	if own.Run == 0 {

@@ -8,9 +8,11 @@ import (
 	"time"
 )
 
-// A healthy majority serves again by itself, within two waits: also new processes, and also while the other nodes stay dead.
+// A healthy majority serves again by itself, within two waits: also new processes, and also while
+// the other nodes stay dead.
 
-// loseMinority ends some nodes for good, at most as many as may be away. Each refuses connections, or its machine is silent.
+// loseMinority ends some nodes for good, at most as many as may be away. Each refuses connections,
+// or its machine is silent.
 func (w *world) loseMinority(r *rand.Rand) {
 	p := w.plan
 	if w.cluster != nil || p.Unused > 0 || p.Need > p.Nodes/2+1 || w.deadNodes() > 0 {
@@ -50,8 +52,8 @@ func (w *world) deadNodes() (dead int) {
 // forGood outlasts every schedule.
 const forGood = 1000 * time.Hour
 
-// mustServe checks that the nodes that are left serve the old processes and a new one. Before that it may restart some of them, and end
-// the old processes.
+// mustServe checks that the nodes that are left serve the old processes and a new one. Before that
+// it may restart some of them, and end the old processes.
 func (w *world) mustServe(r *rand.Rand) {
 	if w.deadNodes() > w.plan.spare() { // a scenario has moved on to another list
 		return
@@ -96,7 +98,8 @@ func (c *client) mustBeServed() {
 	}
 }
 
-// twoWaits returns how long a majority may take to serve again. The pauses between dials and inspections do not shrink with the TTL.
+// twoWaits returns how long a majority may take to serve again. The pauses between dials and
+// inspections do not shrink with the TTL.
 func (p plan) twoWaits() time.Duration {
 	return 2*(p.TTL+p.Failover)*101/100 + 5*time.Second
 }

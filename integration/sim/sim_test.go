@@ -55,7 +55,8 @@ func fromEnvironment(t *testing.T) settings {
 	return s
 }
 
-// withClusters adds a schedule on a cluster for every ten others, or gives them a tenth of the time.
+// withClusters adds a schedule on a cluster for every ten others, or gives them a tenth of the
+// time.
 func (s settings) withClusters() []settings {
 	const share = 10
 	switch {
@@ -71,8 +72,8 @@ func (s settings) withClusters() []settings {
 	return []settings{s, clusters}
 }
 
-// TestSimulation plays schedules on all processors. Each worker process uses one processor, because the steps of a goroutine must not
-// depend on another schedule.
+// TestSimulation plays schedules on all processors. Each worker process uses one processor, because
+// the steps of a goroutine must not depend on another schedule.
 func TestSimulation(t *testing.T) {
 	if os.Getenv(envTrace) != "" {
 		// Run as in a worker, or the schedule would be another.
@@ -137,11 +138,12 @@ func playAll(t *testing.T, s settings, tell func(*Stats, []Violation)) (*Stats, 
 	}
 }
 
-// stuckAfter is how long a schedule may take in real time. A schedule in which virtual time stands still never ends: that is a violation,
-// too.
+// stuckAfter is how long a schedule may take in real time. A schedule in which virtual time stands
+// still never ends: that is a violation, too.
 const stuckAfter = 10 * time.Minute
 
-// worker plays every step-th seed. A schedule that ends its process is a violation, and another process goes on behind it.
+// worker plays every step-th seed. A schedule that ends its process is a violation, and another
+// process goes on behind it.
 func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
 	began, end := time.Now(), s.first+s.count
 	for seed := s.first + i; seed < end; seed += step {
@@ -162,7 +164,8 @@ func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
 	}
 }
 
-// playInProcess has a new process play s.count seeds that are step apart. It returns an error if that process fails.
+// playInProcess has a new process play s.count seeds that are step apart. It returns an error if
+// that process fails.
 func playInProcess(t *testing.T, s settings, step uint64, played func(outcome)) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

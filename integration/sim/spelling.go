@@ -5,7 +5,8 @@ import (
 	"math/rand/v2"
 )
 
-// spelling is how a client writes the keyspace's list of nodes. The zero value has the hosts' own names, in their order.
+// spelling is how a client writes the keyspace's list of nodes. The zero value has the hosts' own
+// names, in their order.
 type spelling struct {
 	byIP  []bool // by node
 	order []int  // of the nodes

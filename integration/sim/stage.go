@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// scenario is a directed schedule: it reaches a state that random faults reach too seldom. Its steps are fixed, and the seed draws the
-// distances, moments and kinds of lock. All checks of its class apply.
+// scenario is a directed schedule: it reaches a state that random faults reach too seldom. Its
+// steps are fixed, and the seed draws the distances, moments and kinds of lock. All checks of its
+// class apply.
 type scenario struct {
 	name  class
 	class class
@@ -58,7 +59,8 @@ func (s *stage) anyKind() call {
 	return k
 }
 
-// hold runs body under a lock that the client must get. So no scenario passes because nothing happened.
+// hold runs body under a lock that the client must get. So no scenario passes because nothing
+// happened.
 func (s *stage) hold(c *client, k call, body func(*hold)) { s.holdWithin(s.plan.wait(), c, k, body) }
 
 // holdWithin is hold with a limit for the wait.

@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// If the functions in standing were renamed, a frozen process would stop in none of them, and the simulator would find nothing.
+// If the functions in standing were renamed, a frozen process would stop in none of them, and the
+// simulator would find nothing.
 func TestAProcessStandsStillInFunctionsThatAreThere(t *testing.T) {
 	var library strings.Builder
 	for _, pattern := range []string{"../../*.go", "../../internal/voters/*.go"} {

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// stranger is a client with another list or other settings. It must get no lock and change nothing. That is promised only if it can reach
-// a node that votes, so it comes when those that the nemesis spares do.
+// stranger is a client with another list or other settings. It must get no lock and change nothing.
+// That is promised only if it can reach a node that votes, so it comes when those that the nemesis
+// spares do.
 var stranger = fault{"client with other settings", 1, func(x *nemesis) bool {
 	p := x.w.plan
 	cfg := p.otherConfig(x.rng)

@@ -25,8 +25,8 @@ const (
 	mostTrips   = 60
 )
 
-// tick has all clients try the same free resources at one instant, as the hosts of a scheduled job do. One must win, within so many node
-// timeouts.
+// tick has all clients try the same free resources at one instant, as the hosts of a scheduled job
+// do. One must win, within so many node timeouts.
 func (w *world) tick(r *rand.Rand, timeouts time.Duration) {
 	switch o := w.race(r, w.clients...); {
 	case !o.won:
@@ -46,8 +46,8 @@ type raceResult struct {
 	err   error         // of all that have lost
 }
 
-// race has clients try the same free resources at one instant. A winner keeps the lock until all have their answer, so a second winner is a
-// second owner.
+// race has clients try the same free resources at one instant. A winner keeps the lock until all
+// have their answer, so a second winner is a second owner.
 func (w *world) race(r *rand.Rand, clients ...*client) raceResult {
 	began := w.now()
 	names := []string{fmt.Sprint("tick", began), fmt.Sprint("tock", began)}[:pick(r, []int{1, 1, 1, 2})]

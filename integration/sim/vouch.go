@@ -10,10 +10,12 @@ import (
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
-// These checks compare the nodes' answers with the results that callers got. They find a broken rule before two owners happen to meet:
-// most of the time nobody is there to take a resource that has become free.
+// These checks compare the nodes' answers with the results that callers got. They find a broken
+// rule before two owners happen to meet: most of the time nobody is there to take a resource that
+// has become free.
 
-// record holds the answers of all processes of one node. An old master's are among them, because together they are one vote.
+// record holds the answers of all processes of one node. An old master's are among them, because
+// together they are one vote.
 type record struct {
 	mu  sync.Mutex        // guards the field below and every votes
 	all map[string]*votes // by token
@@ -27,7 +29,8 @@ type votes struct {
 	// carries is the highest fence that all counters of its keys had reached while it was there.
 	carries uint64
 	left    *peer.Server // the last one that has confirmed its release
-	// endsIn is where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not.
+	// endsIn is where its last request has stored a minimum hold, whose expiry takes the place of a
+	// release; "" if it has not.
 	endsIn  protocol.Run
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
@@ -58,14 +61,16 @@ func (r *record) said(token string) votes {
 	return votes{}
 }
 
-// listen records the answers of a process. A vote vouches for nothing if the process may have forgotten keys less than a guard and F
-// earlier, whatever the node's marker said, or if it was replaced more than F earlier. It lasts for a guard at most, however long the key does.
-// Without a guard every vote counts, for as long as its key.
+// listen records the answers of a process. A vote vouches for nothing if the process may have
+// forgotten keys less than a guard and F earlier, whatever the node's marker said, or if it was
+// replaced more than F earlier. It lasts for a guard at most, however long the key does. Without a
+// guard every vote counts, for as long as its key.
 func (n *node) listen(p *process) {
 	n.w.listen(p.server(), p.server() != n.Server, func() (*node, *process) { return n, p })
 }
 
-// listen is node.listen for a server that may have several nodes. answering returns the one that the present call is for.
+// listen is node.listen for a server that may have several nodes. answering returns the one that
+// the present call is for.
 func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *process)) {
 	p := w.plan
 	s.Do(func() {
@@ -96,7 +101,8 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 			n.votes.change(token, func(v *votes) {
 				switch {
 				case op.Releases():
-					// A master that has restarted empty confirms the release, while its replica still has the key.
+					// A master that has restarted empty confirms the release, while its replica
+					// still has the key.
 					v.left = s
 				case op == protocol.Hold:
 					v.endsIn = protocol.NewRun(s.Run, s.Promoted)
@@ -127,8 +133,9 @@ func (n *node) counter(s *peer.Server, stripe string) uint64 {
 	return c
 }
 
-// vouched checks that a majority vouches for a valid lock. Each of these nodes must have granted the lock within the TTL, or found it
-// still there. It must not have forgotten a lock that had not run out. A node that only set the missing key again does not vouch.
+// vouched checks that a majority vouches for a valid lock. Each of these nodes must have granted
+// the lock within the TTL, or found it still there. It must not have forgotten a lock that had not
+// run out. A node that only set the missing key again does not vouch.
 func (k *checker) vouched(h *hold, now time.Time) {
 	if !h.valid(now) {
 		return
@@ -144,8 +151,9 @@ func (k *checker) vouched(h *hold, now time.Time) {
 	}
 }
 
-// carried checks that K nodes carry the fence of a lock that is handed out. Each granted the lock with no higher fence, and its counters
-// had at least reached this fence while it held the keys. Every later owner needs a vote from one of these nodes.
+// carried checks that K nodes carry the fence of a lock that is handed out. Each granted the lock
+// with no higher fence, and its counters had at least reached this fence while it held the keys.
+// Every later owner needs a vote from one of these nodes.
 func (k *checker) carried(h *hold) {
 	carry := 0
 	for _, n := range k.w.nodes {
@@ -162,8 +170,9 @@ func (k *checker) carried(h *hold) {
 	}
 }
 
-// kept checks that the next owner gets a higher fence than the last one: of the nodes that would vote, less than a majority have lower counters.
-// If many nodes may be away, the others can only ask each other, and the clocks have to keep the order. k.mu must be held.
+// kept checks that the next owner gets a higher fence than the last one: of the nodes that would
+// vote, less than a majority have lower counters. If many nodes may be away, the others can only
+// ask each other, and the clocks have to keep the order. k.mu must be held.
 func (k *checker) kept() {
 	if k.loose {
 		return
@@ -189,7 +198,8 @@ func (k *checker) kept() {
 		case k.w.plan.Class == alone, k.w.plan.Class == rollout:
 			// The node's clock, or the advance of its counters, makes the next fence higher.
 		case k.w.plan.gentle() && k.w.deadNodes() == 0:
-			// This holds only without dead nodes: the last node with the counters may die before another has copied them.
+			// This holds only without dead nodes: the last node with the counters may die before
+			// another has copied them.
 			k.violate(ruleKept, "%q: %d nodes have lower counters than %v", r, nodes, k.last[r])
 		case !k.w.clocksAgree():
 			k.loose = true

@@ -21,7 +21,8 @@ type waiting struct {
 	began     time.Duration
 	limit     time.Duration // of the wait; 0: none
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
-	// detours is the most calls for several resources that have competed with it since the time in free.
+	// detours is the most calls for several resources that have competed with it since the time in
+	// free.
 	detours int
 	blur    time.Duration // calls that come so much later may overtake it
 	backoff time.Duration // how much later than usual it may ask, see longest
@@ -32,7 +33,8 @@ func (w *waiting) String() string {
 	return fmt.Sprintf("%s for %v (asked %v, reads %v, fair %v)", w.c.name, w.resources, w.began, w.reads, w.fair)
 }
 
-// asks notes that a call begins. Call answered when it has its lock or has given up; only the first time counts.
+// asks notes that a call begins. Call answered when it has its lock or has given up; only the first
+// time counts.
 func (k *checker) asks(ctx context.Context, c *client, what call) (answered func(got bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -61,7 +63,8 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 	}
 }
 
-// campaigns notes a call of Lead. After a lost term it waits to write again, and nothing shows from when on.
+// campaigns notes a call of Lead. After a lost term it waits to write again, and nothing shows from
+// when on.
 func (k *checker) campaigns(resource string) (returned func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -74,7 +77,8 @@ func (k *checker) campaigns(resource string) (returned func()) {
 	}
 }
 
-// taken notes that somebody has a lock, even if only for a moment between two looks. k.mu must be held.
+// taken notes that somebody has a lock, even if only for a moment between two looks. k.mu must be
+// held.
 func (k *checker) taken(resources []string) {
 	rivals := map[*waiting]bool{}
 	for w := range k.calls {
@@ -120,8 +124,9 @@ func (k *checker) patient() {
 	}
 }
 
-// expiresUnannounced returns whether a resource's last owner, or one of its last readers, has left a minimum hold behind, and ended its pool.
-// Then no release wakes the waiting calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
+// expiresUnannounced returns whether a resource's last owner, or one of its last readers, has left
+// a minimum hold behind, and ended its pool. Then no release wakes the waiting calls, and the hold
+// has shortened the expiry that their denials showed. k.mu must be held.
 func (k *checker) expiresUnannounced(resource string) bool {
 	writer := k.wrote[resource]
 	return slices.ContainsFunc(k.minHolds, func(h *hold) bool {
@@ -130,8 +135,9 @@ func (k *checker) expiresUnannounced(resource string) bool {
 	})
 }
 
-// hasDeadReader returns whether a killed process is among the readers of a resource. The release of the last other reader then shortens
-// the expiry that denials have shown, and wakes nobody. k.mu must be held.
+// hasDeadReader returns whether a killed process is among the readers of a resource. The release of
+// the last other reader then shortens the expiry that denials have shown, and wakes nobody. k.mu
+// must be held.
 func (k *checker) hasDeadReader(resource string) bool {
 	isDead := func(token string) bool {
 		return strings.HasPrefix(token, protocol.ReaderMark) && k.poolOf(token).c.gone()
@@ -140,19 +146,20 @@ func (k *checker) hasDeadReader(resource string) bool {
 }
 
 // hasUnseenDeadOwner returns whether a killed process took a resource after w began to wait, and
-// less than a poll ago. w was denied for that process's offer, which shows no expiry, so a TTL below
-// a second can end before w has heard of it. k.mu must be held.
+// less than a poll ago. w was denied for that process's offer, which shows no expiry, so a TTL
+// below a second can end before w has heard of it. k.mu must be held.
 func (k *checker) hasUnseenDeadOwner(resource string, w *waiting) bool {
 	h := k.last[resource]
 	return h != nil && h.c.gone() && h.got > w.began && k.w.now()-h.got < time.Second
 }
 
-// detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
-// to be denied another one and pass the offer on. If that vote was split, it insists for four more: see internal/waiting/insist.go.
+// detourTrips is how many round trips a call for several resources may add to a wait. It may be
+// offered a resource first, and takes up to four to be denied another one and pass the offer on. If
+// that vote was split, it insists for four more: see internal/waiting/insist.go.
 const detourTrips = 4 + 4
 
-// multiRivals counts the calls for several resources that want one of w's. That may be w itself, which insists only after a split vote.
-// k.mu must be held.
+// multiRivals counts the calls for several resources that want one of w's. That may be w itself,
+// which insists only after a split vote. k.mu must be held.
 func (k *checker) multiRivals(w *waiting) (n int) {
 	for other := range k.calls {
 		if len(other.resources) > 1 && other.meets(w) {
@@ -164,13 +171,16 @@ func (k *checker) multiRivals(w *waiting) (n int) {
 
 // longest returns how long a call may wait for a free resource; 0: without a limit.
 //
-// A key that is given back is offered at once to the first call in its queue. If fewer than K nodes agree on that call, the calls with an
-// offer ask after 20 ms. If they were in each other's way, they ask again after 40 ms more. By then all nodes know all waiting calls, and
-// agree. The rest of the limit is for the ways to the nodes and back.
+// A key that is given back is offered at once to the first call in its queue. If fewer than K nodes
+// agree on that call, the calls with an offer ask after 20 ms. If they were in each other's way,
+// they ask again after 40 ms more. By then all nodes know all waiting calls, and agree. The rest of
+// the limit is for the ways to the nodes and back.
 //
-// These pauses double once more if calls for several resources are offered the key on some of the nodes.
+// These pauses double once more if calls for several resources are offered the key on some of the
+// nodes.
 //
-// A process that stands still is dropped from the head of a queue when it has not answered a wake-up in time. Polls send that, and find out.
+// A process that stands still is dropped from the head of a queue when it has not answered a
+// wake-up in time. Polls send that, and find out.
 func (k *checker) longest() time.Duration {
 	limit := 20*time.Millisecond + 40*time.Millisecond + 10*k.w.plan.Delay
 	switch k.w.plan.Class {
@@ -182,8 +192,9 @@ func (k *checker) longest() time.Duration {
 	return 0
 }
 
-// unwell returns until when a client may be unable to take a free resource. After it stood still it may have to distrust its clock. Then
-// it takes no new lock for a guard and F, from when it notices that: later, if it is cut off. k.mu must be held.
+// unwell returns until when a client may be unable to take a free resource. After it stood still it
+// may have to distrust its clock. Then it takes no new lock for a guard and F, from when it notices
+// that: later, if it is cut off. k.mu must be held.
 func (k *checker) unwell(c *client) time.Duration {
 	until := c.trouble
 	if c.gone() {
@@ -197,8 +208,9 @@ func (k *checker) unwell(c *client) time.Duration {
 	return until
 }
 
-// blocked returns the calls that have to wait. Some want a resource that somebody holds on at least one node. Others stand behind a fair
-// call for several, which has to wait itself; multiYields checks that this ends. k.mu must be held.
+// blocked returns the calls that have to wait. Some want a resource that somebody holds on at least
+// one node. Others stand behind a fair call for several, which has to wait itself; multiYields
+// checks that this ends. k.mu must be held.
 func (k *checker) blocked() map[*waiting]bool {
 	all := map[*waiting]bool{}
 	for w := range k.calls {
@@ -212,7 +224,8 @@ func (k *checker) blocked() map[*waiting]bool {
 	return k.withFollowers(all)
 }
 
-// withFollowers adds the calls that stand behind a fair or starving call for several resources among these. k.mu must be held.
+// withFollowers adds the calls that stand behind a fair or starving call for several resources
+// among these. k.mu must be held.
 func (k *checker) withFollowers(calls map[*waiting]bool) map[*waiting]bool {
 	for again := true; again; {
 		again = false
@@ -230,7 +243,8 @@ func (k *checker) withFollowers(calls map[*waiting]bool) map[*waiting]bool {
 	return calls
 }
 
-// multiStarves is how long an unfair call for several resources waits at least before it keeps free ones from others.
+// multiStarves is how long an unfair call for several resources waits at least before it keeps free
+// ones from others.
 const multiStarves = time.Second
 
 // bars returns whether such a call may be doing that to w.
@@ -244,8 +258,9 @@ func (k *checker) isOffered(resource string) bool {
 	return slices.ContainsFunc(k.w.nodes, func(n *node) bool { return protocol.IsOffer(n.value(keyOf(resource))) })
 }
 
-// isWon returns whether a quorum of the nodes has one lock that is in the way of a call. It need not have a handle yet: the TryLock that wins
-// a split vote returns some round trips later. k.mu must be held.
+// isWon returns whether a quorum of the nodes has one lock that is in the way of a call. It need
+// not have a handle yet: the TryLock that wins a split vote returns some round trips later. k.mu
+// must be held.
 func (k *checker) isWon(resource string, w *waiting) bool {
 	grants := map[string]int{}
 	for _, n := range k.w.nodes {
@@ -261,8 +276,9 @@ func (k *checker) isWon(resource string, w *waiting) bool {
 	return false
 }
 
-// isHeld returns whether a key's value is a lock that is in the way of a call. In class calm all requests are answered, so keys of refused calls
-// do not count there: a call that keeps others out without getting the lock itself must not do so for long. k.mu must be held.
+// isHeld returns whether a key's value is a lock that is in the way of a call. In class calm all
+// requests are answered, so keys of refused calls do not count there: a call that keeps others out
+// without getting the lock itself must not do so for long. k.mu must be held.
 func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 	if value == protocol.SharedValue {
 		if !w.reads {
@@ -276,7 +292,8 @@ func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 		if slices.Contains(k.led, resource) {
 			return true // so may a former leader
 		}
-		// A round with a split vote waits for the last node, however slow. As for a writer, its own grants show that.
+		// A round with a split vote waits for the last node, however slow. As for a writer, its own
+		// grants show that.
 		undecided := func(token string) bool { return !k.reads[token] && k.poolOf(token).c == w.c }
 		return k.w.plan.Class != calm && slices.ContainsFunc(n.Tokens(keyOf(resource)), undecided)
 	}

@@ -34,7 +34,8 @@ func (k *checker) warned(h *hold, now time.Time) {
 	}
 }
 
-// notHasty checks that the ctx of a valid lock has not ended sooner than a grace before the deadline of that moment. k.mu must be held.
+// notHasty checks that the ctx of a valid lock has not ended sooner than a grace before the
+// deadline of that moment. k.mu must be held.
 func (k *checker) notHasty(h *hold) {
 	lost, ok := context.Cause(h.Context()).(*redlock.LostError)
 	if ok && h.inGrace() && time.Until(lost.Deadline) > graceOf(h) {
@@ -42,7 +43,8 @@ func (k *checker) notHasty(h *hold) {
 	}
 }
 
-// completed checks the ctx of work that has returned: with WithRunToCompletion, only a lock can have ended it.
+// completed checks the ctx of work that has returned: with WithRunToCompletion, only a lock can
+// have ended it.
 func (k *checker) completed(work context.Context, h *hold) {
 	if cause := context.Cause(work); h.toCompletion && h.method == byDo && isCtxError(cause) {
 		k.report(ruleCut, "%v: %v", h, cause)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// shared are the resources that clients fight for. They are few, so that clients meet. The last two share a fence counter.
+// shared are the resources that clients fight for. They are few, so that clients meet. The last two
+// share a fence counter.
 var shared = []string{"a", "b", "s", twin("s")}
 
 // rare are the resources that are left alone for long, while nodes forget their fences.
@@ -78,7 +79,8 @@ func (c *client) useFully(r *rand.Rand, h *hold) {
 	}
 }
 
-// nest asks for resources that the call's ctx holds already. The ctx does not end with the outer lock.
+// nest asks for resources that the call's ctx holds already. The ctx does not end with the outer
+// lock.
 func (c *client) nest(r *rand.Rand, outer *hold) {
 	c.machine.thaw()
 	k := c.w.plan.drawCall(r, outer.Resources()[r.IntN(len(outer.resources)):])
@@ -91,7 +93,8 @@ func (c *client) nest(r *rand.Rand, outer *hold) {
 	_ = c.with(ctx, k, func(h *hold) { c.use(r, h) })
 }
 
-// use holds a lock: mostly for a moment, sometimes past its TTL, sometimes until it ends. Work may take a while to stop.
+// use holds a lock: mostly for a moment, sometimes past its TTL, sometimes until it ends. Work may
+// take a while to stop.
 func (c *client) use(r *rand.Rand, h *hold) {
 	p := c.w.plan
 	d := between(r, 0, 2*p.Retry)

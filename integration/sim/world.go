@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// world is one schedule: nodes, machines with clients, the network between them, and what goes wrong.
+// world is one schedule: nodes, machines with clients, the network between them, and what goes
+// wrong.
 type world struct {
 	plan    plan
 	epoch   time.Time
@@ -36,7 +37,8 @@ type world struct {
 // now returns the virtual time since the schedule began.
 func (w *world) now() time.Duration { return time.Since(w.epoch) }
 
-// rng returns a source of randomness for one actor, so that its draws do not depend on the other actors.
+// rng returns a source of randomness for one actor, so that its draws do not depend on the other
+// actors.
 func (w *world) rng(actor, index int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.plan.Seed, uint64(actor)<<32|uint64(index)))
 }
@@ -87,7 +89,8 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	}
 	w.callers.Wait()
 
-	// 2. Repair everything but a minority of the nodes. Then all leftover keys must go, and the others must serve.
+	// 2. Repair everything but a minority of the nodes. Then all leftover keys must go, and the
+	// others must serve.
 	w.quiet.Store(true)
 	w.mend()
 	w.behind.Wait()
@@ -185,8 +188,8 @@ func (t *trace) add(at time.Duration, text string) {
 	t.lines = append(t.lines, fmt.Sprintf("%12.6f  %s", at.Seconds(), text))
 }
 
-// clocksAgree returns whether the nodes' clocks differ by less than a guard, and always did. Then they keep fences in order even if the
-// counters are lost.
+// clocksAgree returns whether the nodes' clocks differ by less than a guard, and always did. Then
+// they keep fences in order even if the counters are lost.
 func (w *world) clocksAgree() bool {
 	return w.plan.Clocks < w.plan.TTL && !w.plan.Ahead && !w.wrong.Load()
 }

@@ -159,8 +159,8 @@ func addVictims(t *testing.T, m *monitoring) map[string]victim {
 	return victims
 }
 
-// addHealthy runs four instances in as many zones. Their callers contend for the same resources, and
-// many hang up. One instance is deployed again and again.
+// addHealthy runs four instances in as many zones. Their callers contend for the same resources,
+// and many hang up. One instance is deployed again and again.
 func addHealthy(t *testing.T, m *monitoring) {
 	s := newSite(t)
 	for zone := range 4 {
@@ -196,8 +196,8 @@ func addHealthy(t *testing.T, m *monitoring) {
 	}
 }
 
-// TestAlertsFireForFaultsAndOnlyForThem takes eight minutes, because neither the pools' settings nor
-// the rules are changed.
+// TestAlertsFireForFaultsAndOnlyForThem takes eight minutes, because neither the pools' settings
+// nor the rules are changed.
 func TestAlertsFireForFaultsAndOnlyForThem(t *testing.T) {
 	rig.SkipIfShort(t)
 	servers.NeedsClusters(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// poolNames is a process-wide recorder. It notes the names of go-redis' connection pools, which are a label of each of its metrics.
+// poolNames is a process-wide recorder. It notes the names of go-redis' connection pools, which are
+// a label of each of its metrics.
 type poolNames struct {
 	redis.OTelRecorder // for the other metrics
 

@@ -1,4 +1,5 @@
-// Package telemetry tests the module redlock/otel with a real Prometheus, and the dashboard and the alerts in docs/ with what the module exports.
+// Package telemetry tests the module redlock/otel with a real Prometheus, and the dashboard and the
+// alerts in docs/ with what the module exports.
 package telemetry
 
 import (

@@ -1,5 +1,6 @@
-// Package agenda wakes one goroutine when any of many held locks is due. A lock costs it an entry in a heap, not a timer: timers stand still
-// while the machine is suspended, and the agenda notices that.
+// Package agenda wakes one goroutine when any of many held locks is due. A lock costs it an entry
+// in a heap, not a timer: timers stand still while the machine is suspended, and the agenda notices
+// that.
 package agenda
 
 import (
@@ -36,7 +37,8 @@ type Due struct {
 	Serial uint32
 }
 
-// Agenda is a set of items, ordered by when they are due. One goroutine calls Wait, HasJumped and TakeDue; any may call the rest.
+// Agenda is a set of items, ordered by when they are due. One goroutine calls Wait, HasJumped and
+// TakeDue; any may call the rest.
 type Agenda[T Item] struct {
 	clock clock.Clock // set by New, then read-only
 	timer *time.Timer // ends Wait; set under mu
@@ -109,7 +111,8 @@ func (a *Agenda[T]) All() []T {
 	return slices.Clone(a.list)
 }
 
-// Wait returns when an item may be due, and after a tick at the latest while there is one. It returns false once stop is closed.
+// Wait returns when an item may be due, and after a tick at the latest while there is one. It
+// returns false once stop is closed.
 func (a *Agenda[T]) Wait(stop <-chan struct{}) bool {
 	a.mu.Lock()
 	if len(a.heap) > 0 {
@@ -127,7 +130,8 @@ func (a *Agenda[T]) Wait(stop <-chan struct{}) bool {
 	}
 }
 
-// wakeByLocked sets the timer. It does not end Wait now: most locks are gone before they are due. a.mu must be held.
+// wakeByLocked sets the timer. It does not end Wait now: most locks are gone before they are due.
+// a.mu must be held.
 func (a *Agenda[T]) wakeByLocked(at clock.Mono) {
 	now := a.clock.Mono()
 	wait := min(a.tick, max(0, at.Sub(now)))
@@ -135,7 +139,8 @@ func (a *Agenda[T]) wakeByLocked(at clock.Mono) {
 	a.timer.Reset(wait)
 }
 
-// HasJumped returns whether the machine was suspended between the last call and now. Then any item may be due, whatever its time says.
+// HasJumped returns whether the machine was suspended between the last call and now. Then any item
+// may be due, whatever its time says.
 func (a *Agenda[T]) HasJumped(now clock.Instant) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -146,8 +151,9 @@ func (a *Agenda[T]) HasJumped(now clock.Instant) bool {
 	return ahead > time.Millisecond
 }
 
-// TakeDue appends the items that are due, or will be within the slack, so that their renewals leave together. The slack is a hundredth of
-// the smallest TTL. These items are not due again before Set says so.
+// TakeDue appends the items that are due, or will be within the slack, so that their renewals leave
+// together. The slack is a hundredth of the smallest TTL. These items are not due again before Set
+// says so.
 func (a *Agenda[T]) TakeDue(due []T) (_ []T, slack time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package cli runs redlock's command line, and has what its commands share: exit codes, messages and the list of nodes.
-// The commands are in the packages run, admin and drill, which do not depend on each other.
+// Package cli runs redlock's command line, and has what its commands share: exit codes, messages
+// and the list of nodes. The commands are in the packages run, admin and drill, which do not depend
+// on each other.
 package cli
 
 import (
@@ -33,7 +34,8 @@ type Streams struct {
 // Group makes the commands of one package.
 type Group func(Streams) []*cobra.Command
 
-// Execute runs one command line and returns its exit code. Any error but an ExitError means wrong arguments or configuration.
+// Execute runs one command line and returns its exit code. Any error but an ExitError means wrong
+// arguments or configuration.
 func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	log := newLogger(stderr)
 	defer log.Flush(flushTimeout)
@@ -67,7 +69,8 @@ func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	return exit.Code
 }
 
-// unknownShorthand matches an error of pflag that repeats the whole argument, whose rest may be a password, as in -aSECRET.
+// unknownShorthand matches an error of pflag that repeats the whole argument, whose rest may be a
+// password, as in -aSECRET.
 var unknownShorthand = regexp.MustCompile(`(?s)^unknown shorthand flag: '(.+?)' in -.*`)
 
 func newRoot() *cobra.Command {

@@ -6,14 +6,16 @@ import (
 	"strings"
 )
 
-// An argument in the wrong place may be a URL with a password, or the content of a file instead of its name.
+// An argument in the wrong place may be a URL with a password, or the content of a file instead of
+// its name.
 
 const (
 	longestInput = 160 // bytes that a message repeats in full
 	excerptLen   = 60  // bytes that it shows of a longer input
 )
 
-// Excerpt returns what a message may show of the user's input: no password, and at most the beginning of its first line.
+// Excerpt returns what a message may show of the user's input: no password, and at most the
+// beginning of its first line.
 func Excerpt(input string) string {
 	if hasPassword(input) {
 		return "(hidden: it may have a password)"

@@ -8,9 +8,10 @@ import (
 	"syscall"
 )
 
-// Exit codes. redlock run also exits with the command's own code, so its codes avoid those that commands often use: 1 and 2, sysexits (64
-// to 78), xargs and timeout (123, 124), signals (128 and above) and systemd (200 and above). 125 to 127 have the same meaning as for env,
-// nohup and timeout.
+// Exit codes. redlock run also exits with the command's own code, so its codes avoid those that
+// commands often use: 1 and 2, sysexits (64 to 78), xargs and timeout (123, 124), signals (128 and
+// above) and systemd (200 and above). 125 to 127 have the same meaning as for env, nohup and
+// timeout.
 const (
 	ExitOK         = 0
 	ExitFailed     = 1   // drill: a promise was broken; ready: not ready
@@ -45,7 +46,8 @@ func Usagef(format string, args ...any) error { return Exitf(ExitUsage, format, 
 // ExitWith returns an ExitError whose message is that of err.
 func ExitWith(code int, err error) error { return &ExitError{code, Reason(err)} }
 
-// Reason returns an error's text without "redlock: " and with flags for options, to be part of a sentence.
+// Reason returns an error's text without "redlock: " and with flags for options, to be part of a
+// sentence.
 func Reason(err error) string {
 	return NameFlags(strings.TrimPrefix(err.Error(), "redlock: "))
 }

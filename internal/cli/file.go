@@ -8,10 +8,12 @@ import (
 	"os"
 )
 
-// maxFile is the size of the largest list of nodes, certificate or key. A bundle of all public authorities has about 250 KiB.
+// maxFile is the size of the largest list of nodes, certificate or key. A bundle of all public
+// authorities has about 250 KiB.
 const maxFile = 4 << 20
 
-// readFile reads a small file or pipe. It stops at the limit, for a wrong path may name a dump or a device.
+// readFile reads a small file or pipe. It stops at the limit, for a wrong path may name a dump or a
+// device.
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if failed := new(fs.PathError); errors.As(err, &failed) {

@@ -26,7 +26,8 @@ var flagOf = map[string]string{
 	"WithClusterVotes":    "?votes=",
 }
 
-// option matches a quoted text, or an option with its argument and with the flag that a message may give beside it.
+// option matches a quoted text, or an option with its argument and with the flag that a message may
+// give beside it.
 var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)\))?(?: \(--[^()]*\))?`)
 
 // goOnly removes from the library's messages what only a Go program has.
@@ -36,8 +37,8 @@ var goOnly = strings.NewReplacer("WithClusterVotes, or ", "", "WithLease or ", "
 	", or set TLSConfig.RootCAs", "", ", or set TLSConfig.Certificates", "", ", or set TLSConfig.ServerName", "",
 	voters.ClockStopsAdvice, "")
 
-// NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes --guard 0. Keys and labels are in
-// quotes, and stay as they are.
+// NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes
+// --guard 0. Keys and labels are in quotes, and stay as they are.
 func NameFlags(text string) string {
 	return option.ReplaceAllStringFunc(goOnly.Replace(text), func(found string) string {
 		parts := option.FindStringSubmatch(found)

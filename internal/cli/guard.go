@@ -20,8 +20,9 @@ func RegisterBestEffort(f *pflag.FlagSet) {
 	f.Bool(flagBestEffort, false, "no restart guard: a restart, failover or eviction can give a lock two owners (default: "+EnvBestEffort+")")
 }
 
-// ApplyBestEffort returns whether the parsed flags, or else the environment, ask for best effort. If so, it gives f a --guard of 0.
-// Another --guard does not override the environment, because it would shut out the clients that the variable describes.
+// ApplyBestEffort returns whether the parsed flags, or else the environment, ask for best effort.
+// If so, it gives f a --guard of 0. Another --guard does not override the environment, because it
+// would shut out the clients that the variable describes.
 func ApplyBestEffort(f *pflag.FlagSet) (bool, error) {
 	on, err := f.GetBool(flagBestEffort)
 	source, otherwise := "--best-effort", "leave out --best-effort"
@@ -40,7 +41,8 @@ func ApplyBestEffort(f *pflag.FlagSet) (bool, error) {
 	return true, f.Set(flagGuard, "0")
 }
 
-// GuardOption returns the option for --guard. Unless the flag was given, the pool refuses nodes whose clients have no restart guard.
+// GuardOption returns the option for --guard. Unless the flag was given, the pool refuses nodes
+// whose clients have no restart guard.
 func GuardOption(guard time.Duration, given bool) redlock.Option {
 	if given {
 		return redlock.WithRestartGuard(guard)

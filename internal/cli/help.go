@@ -35,7 +35,8 @@ func GroupFlags(cmd *cobra.Command, groups []FlagGroup) {
 	})
 }
 
-// putExamplesFirst has the help of each command begin with its examples. cobra would print them after the description.
+// putExamplesFirst has the help of each command begin with its examples. cobra would print them
+// after the description.
 func putExamplesFirst(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {

@@ -35,7 +35,8 @@ func newLogger(w io.Writer) *Logger {
 	return l
 }
 
-// Printf writes one line. It begins with "redlock: " once, although the library's errors begin with it, too.
+// Printf writes one line. It begins with "redlock: " once, although the library's errors begin with
+// it, too.
 func (l *Logger) Printf(format string, args ...any) {
 	line := "redlock: " + strings.TrimPrefix(fmt.Sprintf(format, args...), "redlock: ") + "\n"
 	l.mu.Lock()
@@ -79,7 +80,8 @@ func (l *Logger) enqueueLocked(line string) {
 	}
 }
 
-// Detach makes Printf queue its lines, so that a full pipe or a stopped terminal delays neither a signal nor a release.
+// Detach makes Printf queue its lines, so that a full pipe or a stopped terminal delays neither a
+// signal nor a release.
 func (l *Logger) Detach() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

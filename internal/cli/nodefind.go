@@ -12,9 +12,10 @@ import (
 	"github.com/redlock/redlock/internal/target"
 )
 
-// Find returns the index of the node that --node names, or -1 if it may name a server of a cluster or under Sentinels. A server is named
-// as for MatchAddress, a slot by its number, and a master under Sentinels by its name. Find resolves no name, for a node must be found
-// while its name does not resolve. Its errors do not quote the argument, which may have a password.
+// Find returns the index of the node that --node names, or -1 if it may name a server of a cluster
+// or under Sentinels. A server is named as for MatchAddress, a slot by its number, and a master
+// under Sentinels by its name. Find resolves no name, for a node must be found while its name does
+// not resolve. Its errors do not quote the argument, which may have a password.
 func (n *Nodes) Find(name string) (int, error) {
 	if hasPassword(name) {
 		return 0, Usagef("--node has a password, which ps shows to every user of this machine: give only host:port")
@@ -47,8 +48,8 @@ func (n *Nodes) Find(name string) (int, error) {
 	return -1, nil
 }
 
-// MatchAddress returns the indexes of the addresses that equal an address or a URL or, if none does, that have this host or these first
-// labels of a host.
+// MatchAddress returns the indexes of the addresses that equal an address or a URL or, if none
+// does, that have this host or these first labels of a host.
 func MatchAddress(addrs []string, name string) (found []int) {
 	want := parseName(name)
 	for _, fits := range []func(endpoint) bool{want.equals, want.abbreviates} {

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// EnvNodes is the environment variable with the nodes' URLs. The command that redlock runs does not get it.
+// EnvNodes is the environment variable with the nodes' URLs. The command that redlock runs does not
+// get it.
 const EnvNodes = "REDLOCK_NODES"
 
 // EnvOuter has the IDs of all locks under which the command runs, one a line, the innermost first.
@@ -37,7 +38,8 @@ func (s *NodeFlags) Register(f *pflag.FlagSet) {
 	f.StringVar(&s.tls.Key, "key", "", "PEM `FILE` of its key (default: "+envKey+")")
 }
 
-// Read returns the nodes, and the files for their TLS connections. Its errors never quote a URL, because that may have a password.
+// Read returns the nodes, and the files for their TLS connections. Its errors never quote a URL,
+// because that may have a password.
 func (s *NodeFlags) Read() (NodeList, error) {
 	entries, err := s.entries()
 	if err != nil {
@@ -118,8 +120,9 @@ func (s *NodeFlags) passwordHint() string {
 // urlStart matches where a URL in a list can begin.
 var urlStart = regexp.MustCompile(`(^|[,;\s])["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
 
-// hasPassword returns whether a list of URLs has a password: a colon before an @, or password=. A password may have unencoded commas and
-// slashes, so parsing the URLs could miss it. This checks the whole text, and returns true if in doubt.
+// hasPassword returns whether a list of URLs has a password: a colon before an @, or password=. A
+// password may have unencoded commas and slashes, so parsing the URLs could miss it. This checks
+// the whole text, and returns true if in doubt.
 func hasPassword(list string) bool {
 	for _, entry := range urlStart.Split(list, -1) {
 		if at := strings.LastIndex(entry, "@"); at >= 0 && strings.Contains(entry[:at], ":") {

@@ -36,7 +36,8 @@ func (l NodeList) name(i int) string {
 	return fmt.Sprintf("node %d of %d (line %d of %s)", i+1, len(l.URLs), l.lines[i], l.file)
 }
 
-// Open makes a pool. Its key prefix must be the list's, if that has a cluster. Open sends nothing yet.
+// Open makes a pool. Its key prefix must be the list's, if that has a cluster. Open sends nothing
+// yet.
 func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
 	entries, err := l.Parse()
 	if err != nil {
@@ -49,7 +50,8 @@ func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
 	return redlock.NewUniversal(target.AsClients(targets), opts...)
 }
 
-// OpenRotating is Open for a pool that reads passwords and certificates again for each connection. warn is told if that fails.
+// OpenRotating is Open for a pool that reads passwords and certificates again for each connection.
+// warn is told if that fails.
 func (l NodeList) OpenRotating(warn func(error), opts ...redlock.Option) (*redlock.Pool, error) {
 	entries, err := l.Parse()
 	if err != nil {

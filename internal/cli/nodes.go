@@ -14,14 +14,16 @@ import (
 	"github.com/redlock/redlock/internal/target"
 )
 
-// How long a plain client waits. For a cluster or Sentinels it has to find the master first. To connect, a URL's dial_timeout comes first.
+// How long a plain client waits. For a cluster or Sentinels it has to find the master first. To
+// connect, a URL's dial_timeout comes first.
 const (
 	clientTimeout = time.Second
 	searchTimeout = 3 * time.Second
 )
 
-// Nodes has a plain client for each node of a list, for requests that do not go through a pool. A cluster is a node for each of its
-// votes. A client connects to whichever server is the node's master at that time.
+// Nodes has a plain client for each node of a list, for requests that do not go through a pool. A
+// cluster is a node for each of its votes. A client connects to whichever server is the node's
+// master at that time.
 type Nodes struct {
 	List    NodeList
 	Targets []target.Target // they dial with the clients' timeouts
@@ -51,7 +53,8 @@ func NewNodes(list NodeList) (*Nodes, error) {
 	return n, err
 }
 
-// TargetsWith returns the nodes with other dial timeouts. given is that of the URL, or 0. A group is a cluster or a set of Sentinels.
+// TargetsWith returns the nodes with other dial timeouts. given is that of the URL, or 0. A group
+// is a cluster or a set of Sentinels.
 func (n *Nodes) TargetsWith(dialTimeout func(given time.Duration, isGroup bool) time.Duration) ([]target.Target, error) {
 	var entries []target.URL
 	for _, e := range n.entries {
@@ -91,7 +94,8 @@ func (n *Nodes) Addr(i int) string { return n.Targets[i].Options.Addr }
 // Names returns the nodes as messages name them.
 func (n *Nodes) Names() []string { return target.Names(n.Targets) }
 
-// Entry returns the entry of the list that node i comes from. A cluster with several votes is the only entry.
+// Entry returns the entry of the list that node i comes from. A cluster with several votes is the
+// only entry.
 func (n *Nodes) Entry(i int) target.URL { return n.entries[min(i, len(n.entries)-1)] }
 
 // Keys returns the list's keyspace as node i has it.

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// CheckSplitList refuses a --nodes list that the shell has split at its blanks, as in run --nodes A, B, C KEY. The command would lock B, C
-// and KEY on A alone.
+// CheckSplitList refuses a --nodes list that the shell has split at its blanks, as in run --nodes
+// A, B, C KEY. The command would lock B, C and KEY on A alone.
 //
-// A key may well be an address, and a list may end with a comma, so it takes both a stray comma and what looks like more of the list.
-// The nodes themselves refuse other lists that are too short. The error quotes nothing, because a URL may have a password.
+// A key may well be an address, and a list may end with a comma, so it takes both a stray comma and
+// what looks like more of the list. The nodes themselves refuse other lists that are too short. The
+// error quotes nothing, because a URL may have a password.
 func (s *NodeFlags) CheckSplitList(keys []string) error {
 	if len(s.list) == 0 || len(keys) < 2 {
 		return nil
@@ -36,7 +37,8 @@ func split(s string) []string {
 // lowestUserPort is the first port that needs no privileges. A smaller number is more likely a key.
 const lowestUserPort = 1024
 
-// resemblesNode returns whether text is a Redis URL, an IP address or a lone port, or has the host or the port of one of the nodes.
+// resemblesNode returns whether text is a Redis URL, an IP address or a lone port, or has the host
+// or the port of one of the nodes.
 func (s *NodeFlags) resemblesNode(text string) bool {
 	if port, err := strconv.ParseUint(text, 10, 16); err == nil && port >= lowestUserPort {
 		return true

@@ -11,8 +11,9 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// On a terminal, the last line shows what the command waits for. It is redrawn in place, and erased before any other output. It needs no
-// escape sequence, and goes through the logger's queue, so a stopped terminal blocks nobody.
+// On a terminal, the last line shows what the command waits for. It is redrawn in place, and erased
+// before any other output. It needs no escape sequence, and goes through the logger's queue, so a
+// stopped terminal blocks nobody.
 
 const (
 	progressDelay    = 500 * time.Millisecond // a shorter wait shows nothing
@@ -73,7 +74,8 @@ func (l *Logger) erase(change func(*progress)) {
 	}
 }
 
-// draw shows the line of a wait, unless the terminal is in other use. It returns false if that wait is over.
+// draw shows the line of a wait, unless the terminal is in other use. It returns false if that wait
+// is over.
 func (l *Logger) draw(w *Wait, line string) bool {
 	line, background := fit(line, terminalWidth(l.terminal)), inBackground(l.terminal)
 	l.mu.Lock()
@@ -109,8 +111,8 @@ func (w *Wait) line(waited time.Duration) string {
 	return text
 }
 
-// fit makes text one line of a terminal. It drops the command's name first, and then the middle, because the times are at both ends. It
-// counts bytes: no character takes more columns than that.
+// fit makes text one line of a terminal. It drops the command's name first, and then the middle,
+// because the times are at both ends. It counts bytes: no character takes more columns than that.
 func fit(text string, width int) string {
 	const gap = "..."
 	if width == 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// By default, go-redis looks a name up when a client is made. That takes two seconds for each node if the DNS hangs.
+// By default, go-redis looks a name up when a client is made. That takes two seconds for each node
+// if the DNS hangs.
 func TestNoNameIsResolvedBeforeItsNodeConnects(t *testing.T) {
 	var queries atomic.Int64
 	system := net.DefaultResolver

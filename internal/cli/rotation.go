@@ -14,8 +14,9 @@ import (
 	"github.com/redlock/redlock/internal/target"
 )
 
-// rotation follows passwords and certificates that change in their files while a command runs. It reads the files for each new
-// connection. Nothing else of a node may change: a lock would then rest on other servers than those that granted it.
+// rotation follows passwords and certificates that change in their files while a command runs. It
+// reads the files for each new connection. Nothing else of a node may change: a lock would then
+// rest on other servers than those that granted it.
 type rotation struct {
 	list  NodeList // read-only, like the others of this group
 	first []target.URL
@@ -126,7 +127,8 @@ func (r *rotation) dialer(first *tls.Config) dialFunc {
 	}
 }
 
-// certificates returns what the files have now, or last had. A certificate and its key are rarely replaced in one step.
+// certificates returns what the files have now, or last had. A certificate and its key are rarely
+// replaced in one step.
 func (r *rotation) certificates() *tls.Config {
 	var now *tls.Config
 	if f := r.list.TLS; !slices.ContainsFunc([]string{f.CACert, f.Cert, f.Key}, func(path string) bool { return path != "" && !isRegular(path) }) {
@@ -156,7 +158,8 @@ func (r *rotation) report(err error) {
 	}
 }
 
-// isRegular returns whether path can be read again. A pipe would be empty, or block. A secret may be deleted once it was read.
+// isRegular returns whether path can be read again. A pipe would be empty, or block. A secret may
+// be deleted once it was read.
 func isRegular(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()

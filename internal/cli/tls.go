@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// Environment variables with the files for TLS, for users who give no flag. REDLOCK_KEY would look like REDLOCK_KEYS.
+// Environment variables with the files for TLS, for users who give no flag. REDLOCK_KEY would look
+// like REDLOCK_KEYS.
 const (
 	envCACert = "REDLOCK_TLS_CACERT"
 	envCert   = "REDLOCK_TLS_CERT"
@@ -88,7 +89,8 @@ func (f TLSFiles) load() (*tls.Config, error) {
 	return c, nil
 }
 
-// readCertificates returns the certificates of a PEM file. The standard library would skip those that are cut off.
+// readCertificates returns the certificates of a PEM file. The standard library would skip those
+// that are cut off.
 func readCertificates(path string) (all []*x509.Certificate, err error) {
 	text, err := readFile(path)
 	if err != nil {

@@ -102,7 +102,8 @@ func TestExamplesCanBePastedIntoZsh(t *testing.T) {
 	}
 }
 
-// The guard is a setting of all clients: on servers in use another one is refused, or shuts the others out.
+// The guard is a setting of all clients: on servers in use another one is refused, or shuts the
+// others out.
 func TestNoRefusalAdvisesAnotherGuard(t *testing.T) {
 	t.Setenv(cli.EnvNodes, "127.0.0.1:1")
 	for line, want := range map[string]string{

@@ -11,7 +11,8 @@ import (
 // kernel is a machine's three clocks.
 type kernel struct {
 	mono, slept, set time.Duration
-	// gap and late are the scheduler's delays before the wall clock is read, and before CLOCK_BOOTTIME is.
+	// gap and late are the scheduler's delays before the wall clock is read, and before
+	// CLOCK_BOOTTIME is.
 	gap, late time.Duration
 	reads     int // of CLOCK_BOOTTIME
 }
@@ -58,8 +59,8 @@ func TestTheSystemCallIsMadeOnlyAfterAStep(t *testing.T) {
 	require.Equal(t, 1, k.reads)
 }
 
-// Whatever the scheduler, the operator and the lid of the machine do: no reading is off by more than the tolerance, but
-// for what passed during the reading itself.
+// Whatever the scheduler, the operator and the lid of the machine do: no reading is off by more
+// than the tolerance, but for what passed during the reading itself.
 func TestTheBootClockIsRightWhateverComesBetween(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	k := &kernel{}

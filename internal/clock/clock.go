@@ -11,7 +11,8 @@ import (
 // Forever is longer than anything waits here, and short enough for sums of it not to overflow.
 const Forever = 100 * 365 * 24 * time.Hour
 
-// Mono is a moment on a pool's monotonic clock, in nanoseconds since the pool's epoch. The comparison operators, min and max apply to it.
+// Mono is a moment on a pool's monotonic clock, in nanoseconds since the pool's epoch. The
+// comparison operators, min and max apply to it.
 type Mono int64
 
 // Never is later than any moment that a pool lives to see.
@@ -35,8 +36,8 @@ func (a *AtomicMono) Load() Mono { return Mono(a.v.Load()) }
 // Store replaces the moment.
 func (a *AtomicMono) Store(m Mono) { a.v.Store(int64(m)) }
 
-// Instant is a moment on two clocks, each since the pool's epoch. Instants are compared and never added to: sums
-// overflow at TTLs of centuries.
+// Instant is a moment on two clocks, each since the pool's epoch. Instants are compared and never
+// added to: sums overflow at TTLs of centuries.
 type Instant struct {
 	Mono Mono          // may stand still while the machine is suspended
 	Boot time.Duration // counts suspension (Linux: CLOCK_BOOTTIME; elsewhere the wall clock)
@@ -57,8 +58,8 @@ func Earliest(instants ...Instant) Instant {
 	return first
 }
 
-// Elapsed is the time from a to b by whichever clock saw more of it, so that a suspend or a stepped clock can only
-// shorten a lock.
+// Elapsed is the time from a to b by whichever clock saw more of it, so that a suspend or a stepped
+// clock can only shorten a lock.
 func Elapsed(a, b Instant) time.Duration {
 	return max(b.Mono.Sub(a.Mono), b.Boot-a.Boot)
 }
@@ -81,18 +82,18 @@ type corrections struct {
 
 // Source is where a Clock has its time from, other than the monotonic clock.
 type Source struct {
-	// Boot is the clock that runs on while the machine is suspended: the time since the Clock was made. It may block, as a
-	// process does that is frozen, where its caller holds no mutex.
+	// Boot is the clock that runs on while the machine is suspended: the time since the Clock was
+	// made. It may block, as a process does that is frozen, where its caller holds no mutex.
 	Boot func() time.Duration
-	// Missed is added to both clocks; the pool adds to it what it learns that they have missed. A machine that is paused
-	// for d, so that all of its clocks stand still, subtracts d.
+	// Missed is added to both clocks; the pool adds to it what it learns that they have missed. A
+	// machine that is paused for d, so that all of its clocks stand still, subtracts d.
 	Missed *atomic.Int64
 	// Wall is the machine's time of day; nil: time.Now.
 	Wall func() time.Time
 }
 
-// Simulate, where it is not nil, gives the next Clock its source; set it right before, in one goroutine. Nil outside of
-// simulations.
+// Simulate, where it is not nil, gives the next Clock its source; set it right before, in one
+// goroutine. Nil outside of simulations.
 var Simulate func() Source
 
 // New makes a clock whose epoch is now.
@@ -119,7 +120,8 @@ func (c Clock) Now() Instant {
 // Mono is the cheap half of Now, for what only paces us: timeouts, pauses, probes.
 func (c Clock) Mono() Mono { return Mono(time.Since(c.epoch) + c.Missed()) }
 
-// Wall is the machine's time of day. It may be wrong by any amount, so safety never rests on it alone.
+// Wall is the machine's time of day. It may be wrong by any amount, so safety never rests on it
+// alone.
 func (c Clock) Wall() time.Time { return c.wall() }
 
 // Pace is now on clocks that nobody sets: servers' clocks are compared with it.
@@ -130,8 +132,8 @@ func (c Clock) Pace() Instant {
 	return c.Now()
 }
 
-// Correct puts the clock forward by what it missed while the machine was paused: everything that is measured from before
-// to after the pause is longer by that, at once.
+// Correct puts the clock forward by what it missed while the machine was paused: everything that is
+// measured from before to after the pause is longer by that, at once.
 func (c Clock) Correct(missed time.Duration) {
 	missed = min(missed, Forever)
 	c.corrections.mu.Lock()
@@ -140,7 +142,8 @@ func (c Clock) Correct(missed time.Duration) {
 	c.missed.Add(int64(missed))
 }
 
-// Corrected is the sum of all corrections. If two calls return the same, none fell between instants that were read between them.
+// Corrected is the sum of all corrections. If two calls return the same, none fell between instants
+// that were read between them.
 func (c Clock) Corrected() time.Duration {
 	c.corrections.mu.Lock()
 	defer c.corrections.mu.Unlock()
@@ -150,7 +153,8 @@ func (c Clock) Corrected() time.Duration {
 // Missed is what is added to both clocks, see Source.
 func (c Clock) Missed() time.Duration { return time.Duration(c.missed.Load()) }
 
-// Drift is what two clocks may differ by over an interval: a share of it, plus a floor for the servers' milliseconds.
+// Drift is what two clocks may differ by over an interval: a share of it, plus a floor for the
+// servers' milliseconds.
 type Drift struct {
 	Factor float64
 	Floor  time.Duration
@@ -165,7 +169,8 @@ func (d Drift) Allowance(interval time.Duration) time.Duration {
 	return time.Duration(share) + d.Floor
 }
 
-// Stretch is how long to wait by our clock for an interval to be over by everybody's; Forever at most.
+// Stretch is how long to wait by our clock for an interval to be over by everybody's; Forever at
+// most.
 func (d Drift) Stretch(interval time.Duration) time.Duration {
 	allowance := d.Allowance(interval)
 	if allowance >= Forever || interval >= Forever-allowance {

@@ -15,15 +15,17 @@ import (
 // memory is how long a report is kept. A pool in use takes a census at least twice in that time.
 const memory = time.Minute
 
-// census is the last word of each server. It sends nothing and reads no clock. Its times are those of Locator.nowLocked.
+// census is the last word of each server. It sends nothing and reads no clock. Its times are those
+// of Locator.nowLocked.
 //
-// An address may pass to a server of another cluster. So ours is the one to which most seeds lead, as for a new process, and a report
-// counts only if it is about that cluster.
+// An address may pass to a server of another cluster. So ours is the one to which most seeds lead,
+// as for a new process, and a report counts only if it is about that cluster.
 type census struct {
 	seeds   []*server
 	servers []*server // sorted by address: the seeds, and those that a report has named
 	members members   // of our cluster. Empty until a seed has answered
-	// inUse says that a location in that cluster was returned: from then on a tie of the seeds changes nothing.
+	// inUse says that a location in that cluster was returned: from then on a tie of the seeds
+	// changes nothing.
 	inUse bool
 }
 
@@ -55,7 +57,8 @@ func (c *census) server(addr string) *server {
 	return c.servers[i]
 }
 
-// forget drops old reports. If that leaves none, the seeds decide again: known masters may have left and formed a cluster of their own.
+// forget drops old reports. If that leaves none, the seeds decide again: known masters may have
+// left and formed a cluster of their own.
 func (c *census) forget(before time.Duration) {
 	dropped := false
 	for _, s := range c.servers {
@@ -68,8 +71,8 @@ func (c *census) forget(before time.Duration) {
 	}
 }
 
-// wanted returns whom to ask: the seeds and, once there is a report, the masters. If widely is set, or there is only one master, it
-// returns all members.
+// wanted returns whom to ask: the seeds and, once there is a report, the masters. If widely is set,
+// or there is only one master, it returns all members.
 func (c *census) wanted(widely bool) (all []*server) {
 	informed := false
 	for r := range c.reports(-clock.Forever) {
@@ -83,8 +86,9 @@ func (c *census) wanted(widely bool) (all []*server) {
 	return all
 }
 
-// mayStayConnected returns whether the connection that has brought a report can serve the next census. A connection outlives the DNS
-// record or the virtual address by which it was made, and a seed must lead where it would lead a new process.
+// mayStayConnected returns whether the connection that has brought a report can serve the next
+// census. A connection outlives the DNS record or the virtual address by which it was made, and a
+// seed must lead where it would lead a new process.
 func (c *census) mayStayConnected(s *server, r *report) bool {
 	if !s.isSeed {
 		return c.members.match(r.directory)
@@ -128,7 +132,8 @@ func (c *census) classify() {
 	c.servers = slices.DeleteFunc(c.servers, func(s *server) bool { return !s.busy && !s.isMember && !s.isSeed })
 }
 
-// countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to others.
+// countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to
+// others.
 func (c *census) countSeeds() (ours int, others []*report) {
 	for _, s := range c.seeds {
 		switch r := s.report; {
@@ -142,8 +147,8 @@ func (c *census) countSeeds() (ours int, others []*report) {
 	return ours, others
 }
 
-// lead returns by how many seeds our cluster is ahead, if all that have no report and are being asked lead to another. While no
-// seed has a report it is a tie.
+// lead returns by how many seeds our cluster is ahead, if all that have no report and are being
+// asked lead to another. While no seed has a report it is a tie.
 func (c *census) lead() int {
 	ours, others := c.countSeeds()
 	if ours+len(others) == 0 {
@@ -175,8 +180,9 @@ func (c *census) hasReport(since time.Duration) bool {
 	return false
 }
 
-// locate returns the owner that most other masters have named since then, and whether those are half of all. Between equals the
-// cluster's own rule decides: the higher epoch. The location has no Witnesses yet.
+// locate returns the owner that most other masters have named since then, and whether those are
+// half of all. Between equals the cluster's own rule decides: the higher epoch. The location has no
+// Witnesses yet.
 func (c *census) locate(slot int, since time.Duration) (at Location, enough bool, _ error) {
 	if ours, others := c.countSeeds(); len(others) > 0 && len(others) >= ours && !c.inUse {
 		return Location{}, false, reason.Text("its seeds lead to different clusters: list the servers of one")
@@ -206,7 +212,8 @@ func (c *census) locate(slot int, since time.Duration) (at Location, enough bool
 	return at, enough, nil
 }
 
-// witnesses returns the other masters that have named a server as the owner of a slot since then, and when each was last asked.
+// witnesses returns the other masters that have named a server as the owner of a slot since then,
+// and when each was last asked.
 func (c *census) witnesses(since time.Duration, slot int, id string) map[string]clock.Instant {
 	all := map[string]clock.Instant{}
 	for r := range c.reports(since) {

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reportOf returns what a server says at a time, if the first master has slot 0. A server's address is its ID.
+// reportOf returns what a server says at a time, if the first master has slot 0. A server's address
+// is its ID.
 func reportOf(self string, at time.Duration, masters ...string) report {
 	r := report{directory: &directory{masters: masters, addrs: map[string]string{}}, self: self, isWitness: true,
 		owners: map[int]Master{0: {ID: masters[0]}}, arrived: at}

@@ -1,10 +1,12 @@
 // Package cluster finds the master of a hash slot in a Redis Cluster.
 //
-// No single server can be believed: a master that was replaced while it was frozen or cut off still claims its slots, and a replica
-// that is cut off claims them after a TAKEOVER. So a Locator takes a census of all masters, and says which of them agree. Whether
-// those are enough is for package voters to decide.
+// No single server can be believed: a master that was replaced while it was frozen or cut off still
+// claims its slots, and a replica that is cut off claims them after a TAKEOVER. So a Locator takes
+// a census of all masters, and says which of them agree. Whether those are enough is for package
+// voters to decide.
 //
-// Each server is asked by itself, and its last report is kept. So a slow one holds up nobody, and is still heard.
+// Each server is asked by itself, and its last report is kept. So a slow one holds up nobody, and
+// is still heard.
 package cluster
 
 import (
@@ -29,8 +31,8 @@ type Description struct {
 
 // Transport reaches the servers of a cluster. The calls for one address do not overlap.
 type Transport interface {
-	// Send sends commands in one pipeline, and may keep the connection. It returns in bounded time, and soon after ctx ends. A server's
-	// error stays with its reply.
+	// Send sends commands in one pipeline, and may keep the connection. It returns in bounded time,
+	// and soon after ctx ends. A server's error stays with its reply.
 	Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error)
 	// HangUp makes the next Send to this address dial again.
 	HangUp(addr string)
@@ -54,7 +56,8 @@ type Locator struct {
 	slots     []int
 	clock     clock.Clock
 	patience  time.Duration // for an answer, before we look elsewhere
-	// forSeeds is how long after the first report silent seeds are waited for, if they could outvote it.
+	// forSeeds is how long after the first report silent seeds are waited for, if they could
+	// outvote it.
 	forSeeds time.Duration
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -71,7 +74,8 @@ type Locator struct {
 }
 
 const (
-	// minAge is how long a report is used at least. It bounds the connections that a pool makes while a master is down.
+	// minAge is how long a report is used at least. It bounds the connections that a pool makes
+	// while a master is down.
 	minAge = 500 * time.Millisecond
 	// patiences is how many of them the masters get, after as long as the first report took.
 	patiences = 4
@@ -105,7 +109,8 @@ func (l *Locator) Close(limit time.Duration) {
 	}
 }
 
-// Locate returns the master of a slot. It blocks until enough masters have answered, no more will soon, or ctx ends.
+// Locate returns the master of a slot. It blocks until enough masters have answered, no more will
+// soon, or ctx ends.
 func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, error) {
 	l.mu.Lock()
 	began := l.nowLocked()
@@ -126,7 +131,8 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 		at, enough, err := l.census.locate(slot, since)
 		changed, lead := l.changed, l.census.lead()
 
-		// 2. Return if that is enough. Seeds that could make it a tie get some patience, and those that could outvote ours more.
+		// 2. Return if that is enough. Seeds that could make it a tie get some patience, and those
+		// that could outvote ours more.
 		if at.ID != "" {
 			seedsDue = min(seedsDue, now+l.forSeeds)
 		}
@@ -158,21 +164,23 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	}
 }
 
-// IsMember returns whether the server with this ID belongs to the cluster to which the seeds lead. It does not wait for a census.
+// IsMember returns whether the server with this ID belongs to the cluster to which the seeds lead.
+// It does not wait for a census.
 func (l *Locator) IsMember(id string) bool {
 	ids := l.memberIDs.Load()
 	return ids != nil && (*ids)[id] > 0
 }
 
-// nowLocked returns a time that counts suspensions and never falls, even if the wall clock is set back. l.mu must be held.
+// nowLocked returns a time that counts suspensions and never falls, even if the wall clock is set
+// back. l.mu must be held.
 func (l *Locator) nowLocked() time.Duration {
 	now := l.clock.Now()
 	l.read, l.elapsed = now, l.elapsed+max(0, clock.Elapsed(l.read, now))
 	return l.elapsed
 }
 
-// askLocked asks those of the servers that were last asked before since. It returns whether the answer of any is outstanding. l.mu must
-// be held.
+// askLocked asks those of the servers that were last asked before since. It returns whether the
+// answer of any is outstanding. l.mu must be held.
 func (l *Locator) askLocked(servers []*server, since time.Duration) (pending bool) {
 	for _, s := range servers {
 		if !s.busy && s.askedAt < since && l.ctx.Err() == nil {

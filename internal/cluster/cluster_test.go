@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sketch is a cluster of masters on the ports from 1, with 100 slots each. It counts the questions to each address.
+// sketch is a cluster of masters on the ports from 1, with 100 slots each. It counts the questions
+// to each address.
 type sketch struct {
 	masters func() int
 	host    string // in CLUSTER SLOTS
@@ -75,7 +76,8 @@ func (s *sketch) requireEachAskedOnce(t *testing.T) {
 	}
 }
 
-// With cluster-preferred-endpoint-type unknown-endpoint, all servers are on the host by which one was reached.
+// With cluster-preferred-endpoint-type unknown-endpoint, all servers are on the host by which one
+// was reached.
 func TestServersWithTwoAddressesAreAskedOnceAtEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &sketch{masters: func() int { return 3 }, delay: func(addr string) time.Duration {

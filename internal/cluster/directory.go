@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// directory has the addresses at which clients reach the servers of a view. It is read-only, and reports share it.
+// directory has the addresses at which clients reach the servers of a view. It is read-only, and
+// reports share it.
 type directory struct {
 	masters []string          // by ID
 	addrs   map[string]string // of masters and replicas, by ID
@@ -22,7 +23,8 @@ type directoryKey struct {
 	host   string // by which they were reached; "" if no address depends on that
 }
 
-// newDirectory reads the reply of the server at origin to CLUSTER SLOTS: a list of {first slot, last slot, {host, port, ID}, ...}.
+// newDirectory reads the reply of the server at origin to CLUSTER SLOTS: a list of {first slot,
+// last slot, {host, port, ID}, ...}.
 func newDirectory(v View, reply any, origin string) *directory {
 	d := &directory{addrs: map[string]string{}, key: directoryKey{digest: v.digest}}
 	for _, m := range v.Masters {
@@ -46,9 +48,10 @@ func newDirectory(v View, reply any, origin string) *directory {
 	return d
 }
 
-// enter adds an endpoint that the server at origin has named. An empty host is origin's, as Redis specifies. The other rules are those of
-// go-redis, so that a user's dialer gets the addresses that it knows: a loopback IP address from a remote server means that server's host,
-// and port 0, which some clusters announce that only speak TLS, means its port.
+// enter adds an endpoint that the server at origin has named. An empty host is origin's, as Redis
+// specifies. The other rules are those of go-redis, so that a user's dialer gets the addresses that
+// it knows: a loopback IP address from a remote server means that server's host, and port 0, which
+// some clusters announce that only speak TLS, means its port.
 func (d *directory) enter(id, host, port, origin string) {
 	originHost, originPort, _ := net.SplitHostPort(origin)
 	if host == "" || isLoopbackIP(host) && !isLocal(originHost) {
@@ -70,8 +73,8 @@ func isLocal(host string) bool {
 	return isLoopbackIP(host) || host == "localhost" || strings.HasSuffix(host, ".docker.internal")
 }
 
-// directoryAge is how long a directory is used before one server is asked for it again. Not all that changes it shows in a view: the
-// preferred type of endpoint does not.
+// directoryAge is how long a directory is used before one server is asked for it again. Not all
+// that changes it shows in a view: the preferred type of endpoint does not.
 const directoryAge = 10 * time.Second
 
 // directories is a cache, so that only one of the servers that agree is asked for CLUSTER SLOTS.
@@ -82,7 +85,8 @@ type cachedDirectory struct {
 	askedAt time.Duration
 }
 
-// get returns the directory for the view of the server at origin; nil if the caller has to ask for it.
+// get returns the directory for the view of the server at origin; nil if the caller has to ask for
+// it.
 func (all directories) get(v View, origin string, now time.Duration) *directory {
 	host, _, _ := net.SplitHostPort(origin)
 	d, ok := all[directoryKey{v.digest, host}]
@@ -96,7 +100,8 @@ func (all directories) get(v View, origin string, now time.Duration) *directory 
 	return d.directory
 }
 
-// put stores a directory from the server at origin. It returns that, or an equal one that is in use.
+// put stores a directory from the server at origin. It returns that, or an equal one that is in
+// use.
 func (all directories) put(d *directory, origin string, now time.Duration) *directory {
 	if known, ok := all[d.key]; ok && maps.Equal(known.addrs, d.addrs) {
 		d = known.directory

@@ -2,8 +2,8 @@ package cluster
 
 import "maps"
 
-// members is the servers of one cluster: the union of some directories. It counts how many name each, so a change costs only as much as
-// the directories that come and go.
+// members is the servers of one cluster: the union of some directories. It counts how many name
+// each, so a change costs only as much as the directories that come and go.
 type members struct {
 	sources     map[*directory]bool
 	ids         counts // set replaces this map, so others may go on reading it
@@ -54,8 +54,8 @@ func (m *members) count(d *directory, n int) {
 	}
 }
 
-// match returns whether most of a directory's masters are members, or it names most members, as after the cluster has grown. One is too
-// few: a server keeps its ID when it joins another cluster.
+// match returns whether most of a directory's masters are members, or it names most members, as
+// after the cluster has grown. One is too few: a server keeps its ID when it joins another cluster.
 func (m *members) match(d *directory) bool {
 	if m.sources == nil || m.sources[d] {
 		return m.sources[d]

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// report is what one server says about its cluster. It keeps no part of the reply, which is as large as the cluster.
+// report is what one server says about its cluster. It keeps no part of the reply, which is as
+// large as the cluster.
 type report struct {
 	*directory
 	self      string
@@ -21,8 +22,9 @@ type report struct {
 
 var clusterNodes, clusterSlots = []any{"cluster", "nodes"}, []any{"cluster", "slots"}
 
-// ask gets the report of a server. CLUSTER NODES has the view, but only CLUSTER SLOTS has the addresses that clients are meant to use.
-// Unless withAddrs is set, it asks for those only if the cache lacks them.
+// ask gets the report of a server. CLUSTER NODES has the view, but only CLUSTER SLOTS has the
+// addresses that clients are meant to use. Unless withAddrs is set, it asks for those only if the
+// cache lacks them.
 func (l *Locator) ask(addr string, withAddrs bool) (report, error) {
 	cmds := [][]any{clusterNodes}
 	if withAddrs {

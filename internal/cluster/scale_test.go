@@ -43,7 +43,8 @@ func (c canned) Send(_ context.Context, addr string, cmds ...[]any) ([]*redis.Cm
 	return []*redis.Cmd{redis.NewCmdResult(c.nodes[addr], nil), redis.NewCmdResult(c.slots, nil)}[:len(cmds)], nil
 }
 
-// censuses returns a function that lets 5 s pass, and has three slots wait for the answers of all masters.
+// censuses returns a function that lets 5 s pass, and has three slots wait for the answers of all
+// masters.
 func censuses(t testing.TB, shards int) func() {
 	var now atomic.Int64
 	c := clock.From(clock.Source{Boot: func() time.Duration { return time.Duration(now.Load()) }, Missed: new(atomic.Int64)})
@@ -69,7 +70,8 @@ func TestACensusAllocatesForEachMasterAndNotForEachRow(t *testing.T) {
 	require.Less(t, testing.AllocsPerRun(2, censuses(t, shards)), 200.0*shards)
 }
 
-// BenchmarkCensus leaves out the network. With -cpu 1, %core is the share of a core that a census every 5 s takes.
+// BenchmarkCensus leaves out the network. With -cpu 1, %core is the share of a core that a census
+// every 5 s takes.
 func BenchmarkCensus(b *testing.B) {
 	for _, shards := range []int{10, 50, 125, 250, 500} {
 		b.Run(fmt.Sprint("shards=", shards), func(b *testing.B) {

@@ -9,7 +9,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// View is the cluster as one server sees it: its reply to CLUSTER NODES. Its strings share the memory of that reply.
+// View is the cluster as one server sees it: its reply to CLUSTER NODES. Its strings share the
+// memory of that reply.
 type View struct {
 	Self      string   // the server's ID
 	Masters   []Master // those that own slots
@@ -28,7 +29,8 @@ const errNoView = reason.Text("its CLUSTER NODES is not that of a cluster node: 
 
 var digestSeed = maphash.MakeSeed()
 
-// ParseView reads a reply to CLUSTER NODES. It allocates nothing for a row, because a census reads every master's row for every server.
+// ParseView reads a reply to CLUSTER NODES. It allocates nothing for a row, because a census reads
+// every master's row for every server.
 func ParseView(text string) (v View, err error) {
 	v.Masters = make([]Master, 0, strings.Count(text, "\n"))
 	for r := range rows(text) {

@@ -1,17 +1,19 @@
-// Package fence counts fences: numbers that rise with every new owner of a resource, over all clients.
+// Package fence counts fences: numbers that rise with every new owner of a resource, over all
+// clients.
 //
-// Each node keeps counters. An acquire proposes a number, and every node answers the proposal or, if its counter has reached that, one
-// more:
+// Each node keeps counters. An acquire proposes a number, and every node answers the proposal or,
+// if its counter has reached that, one more:
 //
 //	node          1     2     3     4     5
 //	counter       7     7     7     9     7
 //	proposed 8    8     8     8    10     8       K = 3 nodes answered 8: the fence is 8, in the one round trip
 //	                                              nodes 1, 3 and 4 alone: the fence is 10, once 1 and 3 are raised to it
 //
-// A fence m is valid once K nodes carry it: the node's own grant answered at most m, our keys are all there, and all its counters for them
-// are at least m. Any later owner needs K grants, and one of them comes from a node that carries m and answers more. Proposals are the
-// nodes' own time, so they are nearly always above every counter, and all nodes give the same answer. A wrong proposal costs a second
-// round trip and breaks nothing.
+// A fence m is valid once K nodes carry it: the node's own grant answered at most m, our keys are
+// all there, and all its counters for them are at least m. Any later owner needs K grants, and one
+// of them comes from a node that carries m and answers more. Proposals are the nodes' own time, so
+// they are nearly always above every counter, and all nodes give the same answer. A wrong proposal
+// costs a second round trip and breaks nothing.
 package fence
 
 import (
@@ -23,7 +25,8 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// Fences are microseconds since 1970, or a little more. Nodes keep them as decimals of a fixed width, so that they compare as text.
+// Fences are microseconds since 1970, or a little more. Nodes keep them as decimals of a fixed
+// width, so that they compare as text.
 const (
 	Stripes = 1024 // counters of a node; resources share them by hash
 	// Max is the largest number that scripts count exactly, with room to spare.
@@ -51,7 +54,8 @@ func Text(f uint64) string {
 	return string(b[:])
 }
 
-// TooFar says whether a fence is so far ahead of a clock that only a damaged counter, or a clock that was years ahead, can have given it.
+// TooFar says whether a fence is so far ahead of a clock that only a damaged counter, or a clock
+// that was years ahead, can have given it.
 func TooFar(f, micros uint64) bool { return f > Max || f > micros+maxAhead*1000 }
 
 // StripesOf lists the counter of each resource. The list is read-only.
@@ -67,7 +71,8 @@ func StripesOf(resources []string) []string {
 	return all
 }
 
-// stripeOf returns the index of a resource's counter. All clients must agree on it: FNV-1a, 32 bits, modulo Stripes.
+// stripeOf returns the index of a resource's counter. All clients must agree on it: FNV-1a, 32
+// bits, modulo Stripes.
 func stripeOf(resource string) uint32 {
 	h := uint32(2166136261)
 	for i := range len(resource) {
@@ -82,13 +87,15 @@ type Clock interface {
 	Micros() int64
 }
 
-// Proposer makes the fences that acquires propose: the nodes' time in microseconds, and above all that this pool has seen.
+// Proposer makes the fences that acquires propose: the nodes' time in microseconds, and above all
+// that this pool has seen.
 type Proposer struct {
 	Clocks []Clock
 	top    atomic.Uint64 // highest fence proposed or seen
 }
 
-// Next returns a new proposal at mono. It returns 0, which proposes nothing, while fewer than a majority of the clocks are known.
+// Next returns a new proposal at mono. It returns 0, which proposes nothing, while fewer than a
+// majority of the clocks are known.
 func (p *Proposer) Next(mono clock.Mono) uint64 {
 	now := p.Micros(mono)
 	if now == 0 {
@@ -109,20 +116,22 @@ func (p *Proposer) Next(mono clock.Mono) uint64 {
 	}
 }
 
-// IsFromTheFuture returns whether a fence is years ahead of the nodes' clocks, and of ours. It stems from a time in which theirs were wrong.
-// To propose a higher one, or to renew with it, would damage each counter again that an operator has deleted.
+// IsFromTheFuture returns whether a fence is years ahead of the nodes' clocks, and of ours. It
+// stems from a time in which theirs were wrong. To propose a higher one, or to renew with it, would
+// damage each counter again that an operator has deleted.
 func (p *Proposer) IsFromTheFuture(f uint64, mono clock.Mono) bool {
 	now := p.Micros(mono)
 	return now > 0 && isFromTheFuture(f, now)
 }
 
-// isFromTheFuture asks our own clock, too, because the nodes' may have fallen back by years instead. Tokens must not follow them.
+// isFromTheFuture asks our own clock, too, because the nodes' may have fallen back by years
+// instead. Tokens must not follow them.
 func isFromTheFuture(f, nodes uint64) bool {
 	return TooFar(f, nodes) && TooFar(f, uint64(max(0, time.Now().UnixMicro())))
 }
 
-// Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is wrong does not move it. 0 if
-// unknown.
+// Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is
+// wrong does not move it. 0 if unknown.
 func (p *Proposer) Micros(mono clock.Mono) uint64 {
 	known := p.AppendKnown(make([]int64, 0, 16))
 	if len(known) < len(p.Clocks)/2+1 {
@@ -131,7 +140,8 @@ func (p *Proposer) Micros(mono clock.Mono) uint64 {
 	return uint64(max(1, known[(len(known)-1)/2]+mono.SinceEpoch().Microseconds()))
 }
 
-// AppendKnown fills an empty slice with the Micros of the clocks that are known, in ascending order.
+// AppendKnown fills an empty slice with the Micros of the clocks that are known, in ascending
+// order.
 func (p *Proposer) AppendKnown(known []int64) []int64 {
 	for _, n := range p.Clocks {
 		if z := n.Micros(); z != 0 {
@@ -160,8 +170,8 @@ func (p *Proposer) Saw(f uint64) {
 	}
 }
 
-// TooFar returns whether an answer is so far ahead of the nodes' clocks that only a broken server can have given it:
-// counted, it would use up the numbers for everybody.
+// TooFar returns whether an answer is so far ahead of the nodes' clocks that only a broken server
+// can have given it: counted, it would use up the numbers for everybody.
 func (p *Proposer) TooFar(f uint64, mono clock.Mono) bool {
 	now := p.Micros(mono)
 	return f > Max || now > 0 && TooFar(f, now)

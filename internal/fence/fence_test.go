@@ -16,7 +16,8 @@ func FuzzTextSortsAsNumbers(f *testing.F) {
 	})
 }
 
-// What another client computes must be the same for ever: the counters live longer than this program.
+// What another client computes must be the same for ever: the counters live longer than this
+// program.
 func TestStripesAreFixed(t *testing.T) {
 	require.Equal(t, []string{"800"}, StripesOf([]string{"account:42"}))
 	require.Equal(t, []string{"453"}, StripesOf([]string{""}))

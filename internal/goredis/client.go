@@ -9,12 +9,14 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Client is the options of a user's client. Either Server or Cluster is set. All wrappers of a client give an equal value.
+// Client is the options of a user's client. Either Server or Cluster is set. All wrappers of a
+// client give an equal value.
 type Client struct {
 	Server  *redis.Options // also of a failover client
 	Cluster *redis.ClusterOptions
 
-	// instance tells cluster clients apart. Those of v9.21 do not copy their options, so a new one may share them with the old.
+	// instance tells cluster clients apart. Those of v9.21 do not copy their options, so a new one
+	// may share them with the old.
 	instance *redis.ClusterClient
 }
 
@@ -28,7 +30,8 @@ const (
 	forTesting = "in a test, give the pool the clients of redlocktest.Start"
 )
 
-// Unwrap returns the options of c, or of the client that c embeds at any depth. Its error completes the sentence "the client is ...".
+// Unwrap returns the options of c, or of the client that c embeds at any depth. Its error completes
+// the sentence "the client is ...".
 func Unwrap(c redis.UniversalClient) (Client, error) {
 	v := reflect.ValueOf(c)
 	if c == nil || v.Kind() == reflect.Pointer && v.IsNil() {
@@ -56,7 +59,8 @@ func Unwrap(c redis.UniversalClient) (Client, error) {
 	return Client{}, reason.Format("a %T, which cannot be a node: give a *redis.Client, a *redis.ClusterClient, or a struct that embeds exactly one", c)
 }
 
-// optionsOf calls v's method Options. It returns the zero Client if there is none, errNil if a nil is in the way, and errRing.
+// optionsOf calls v's method Options. It returns the zero Client if there is none, errNil if a nil
+// is in the way, and errRing.
 func optionsOf(v reflect.Value) (found Client, err error) {
 	defer func() {
 		if recover() != nil { // the method was promoted through a nil pointer
@@ -98,7 +102,8 @@ func clusterClientIn(v reflect.Value) *redis.ClusterClient {
 	return nil
 }
 
-// embeddedClients returns the values of v's embedded fields that have the commands of Redis. A named field may be any other client.
+// embeddedClients returns the values of v's embedded fields that have the commands of Redis. A
+// named field may be any other client.
 func embeddedClients(v reflect.Value) (clients []reflect.Value) {
 	commands := reflect.TypeFor[interface{ Pipeline() redis.Pipeliner }]()
 	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
@@ -113,14 +118,15 @@ func embeddedClients(v reflect.Value) (clients []reflect.Value) {
 	return clients
 }
 
-// mayBeMock returns whether c has the options of github.com/go-redis/redismock: no retries, and no address of its own. A pool would lock
-// on whatever listens at the default address.
+// mayBeMock returns whether c has the options of github.com/go-redis/redismock: no retries, and no
+// address of its own. A pool would lock on whatever listens at the default address.
 func (c Client) mayBeMock() bool {
 	return c.Server != nil && c.Server.MaxRetries <= 0 && c.Server.Addr == "localhost:6379" ||
 		c.Cluster != nil && c.Cluster.MaxRedirects <= 0 && len(c.Cluster.Addrs) == 0 && c.Cluster.ClusterSlots == nil
 }
 
-// isMock gives c a command whose ctx has ended. A real client sends nothing, and redismock complains of an unexpected call.
+// isMock gives c a command whose ctx has ended. A real client sends nothing, and redismock
+// complains of an unexpected call.
 func isMock(c redis.UniversalClient) bool {
 	defer func() { _ = recover() }() // a wrapper may have nothing but options
 	ctx, cancel := context.WithCancel(context.Background())

@@ -7,8 +7,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// noMetrics is a redis.OTelRecorder that records nothing. Each of our connections has a client of its own, and go-redis gives each client a
-// new pool name. With the recorder of redis.SetOTelRecorder, every dial would add time series. Clients can have their own since v9.24.
+// noMetrics is a redis.OTelRecorder that records nothing. Each of our connections has a client of
+// its own, and go-redis gives each client a new pool name. With the recorder of
+// redis.SetOTelRecorder, every dial would add time series. Clients can have their own since v9.24.
 type noMetrics struct{}
 
 // Enabled spares go-redis the work of measuring.

@@ -9,7 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Acquisition is one attempt to take a lock and, if the attempt succeeds, the resulting lock: the life of one owner token in this process. A pool may hold a million acquisitions, so rarely needed state is behind pointers.
+// Acquisition is one attempt to take a lock and, if the attempt succeeds, the resulting lock: the
+// life of one owner token in this process. A pool may hold a million acquisitions, so rarely needed
+// state is behind pointers.
 type Acquisition struct {
 	*Policy // this group is set by Acquire, then read-only
 	Names
@@ -62,7 +64,8 @@ func (a *Acquisition) Terms() *Terms {
 	return a.proof.Terms
 }
 
-// End makes the acquisition dead and asks for the release of its keys, even if a handle or a minimum hold still needs them.
+// End makes the acquisition dead and asks for the release of its keys, even if a handle or a
+// minimum hold still needs them.
 func (a *Acquisition) End(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -79,7 +82,9 @@ func (a *Acquisition) EndIfUnkept(cause error) (e Effects, kept bool) {
 	return a.endIfUnkept(cause)
 }
 
-// endIfUnkept makes the acquisition dead, unless its keys must stay for now (isKept). It also ends a lock whose minimum hold needs no more renewals (mayForgetHold), but leaves those keys to expire.
+// endIfUnkept makes the acquisition dead, unless its keys must stay for now (isKept). It also ends
+// a lock whose minimum hold needs no more renewals (mayForgetHold), but leaves those keys to
+// expire.
 func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	forget := a.mayForgetHold()
 	if !forget && a.isKept(a.env.Clock.Now()) {
@@ -93,7 +98,8 @@ func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	return e, false
 }
 
-// Retire tells all handles that the lock has ended, but the keys stay until the handles are unlocked, because code may still run under them.
+// Retire tells all handles that the lock has ended, but the keys stay until the handles are
+// unlocked, because code may still run under them.
 func (a *Acquisition) Retire(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -102,7 +108,10 @@ func (a *Acquisition) Retire(cause error) {
 	}
 }
 
-// Close ends all handles when the pool closes. The keys stay while a handle runs a function of Do or Lead, or still awaits its Unlock (retired): a release would let another client in while the work may still write. If Close returns a round to send, the keys are left to expire after that round.
+// Close ends all handles when the pool closes. The keys stay while a handle runs a function of Do
+// or Lead, or still awaits its Unlock (retired): a release would let another client in while the
+// work may still write. If Close returns a round to send, the keys are left to expire after that
+// round.
 func (a *Acquisition) Close(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -132,7 +141,9 @@ func (a *Acquisition) Close(cause error) Effects {
 	return Effects{}
 }
 
-// isKept returns whether the keys must not be released yet. A held lock needs them for a handle, a minimum hold or a handoff. A lost (draining) lock needs them for a limited time, so that its handles' callers can stop.
+// isKept returns whether the keys must not be released yet. A held lock needs them for a handle, a
+// minimum hold or a handoff. A lost (draining) lock needs them for a limited time, so that its
+// handles' callers can stop.
 func (a *Acquisition) isKept(now clock.Instant) bool {
 	if a.phase == draining {
 		return a.handles != nil && a.keptFor(now) > 0
@@ -140,7 +151,9 @@ func (a *Acquisition) isKept(now clock.Instant) bool {
 	return a.phase == held && (a.handles != nil || a.proof.keep().left(now) > 0 || a.proof.awaitsUnlock())
 }
 
-// keptFor returns how long open handles can delay the release without another renewal: normally until the deadline. A long lease that was lost for lack of answers keeps its keys until the lease ends: the caller may rely on that, and the keys most likely still keep others out.
+// keptFor returns how long open handles can delay the release without another renewal: normally
+// until the deadline. A long lease that was lost for lack of answers keeps its keys until the lease
+// ends: the caller may rely on that, and the keys most likely still keep others out.
 func (a *Acquisition) keptFor(now clock.Instant) time.Duration {
 	if a.proof.LongLease > 0 && a.outcome != nil && a.outcome.silenced {
 		return a.proof.lifetime().left(now)
@@ -148,7 +161,8 @@ func (a *Acquisition) keptFor(now clock.Instant) time.Duration {
 	return a.proof.remaining(now)
 }
 
-// end makes the acquisition dead, and ends its handles. It returns true if the keys must now be released, and false if the acquisition was dead already.
+// end makes the acquisition dead, and ends its handles. It returns true if the keys must now be
+// released, and false if the acquisition was dead already.
 func (a *Acquisition) end(cause error) bool {
 	if a.phase == dead {
 		return false
@@ -171,7 +185,8 @@ func (a *Acquisition) enter(p phase, cause error) {
 	}
 }
 
-// report returns r, or ReportNothing if the observer must not hear of this end: a lock between Handoff and Adopt has no events, and after loseWork the end has been reported already.
+// report returns r, or ReportNothing if the observer must not hear of this end: a lock between
+// Handoff and Adopt has no events, and after loseWork the end has been reported already.
 func (a *Acquisition) report(r Report) Report {
 	if a.Mode == InTransit || a.proof.long.orZero().workLost {
 		return ReportNothing

@@ -21,7 +21,10 @@ const (
 	reasonEvicted   = reason.Text("its server may have been replaced, so this answer does not count")
 )
 
-// Answered counts a node's answer, and changes v to what was counted: an untrustworthy grant becomes a failure. An answer counts however late this process reads it, because validity runs from the request. After the round is decided, a grant still counts for the lock's margin and deadline.
+// Answered counts a node's answer, and changes v to what was counted: an untrustworthy grant
+// becomes a failure. An answer counts however late this process reads it, because validity runs
+// from the request. After the round is decided, a grant still counts for the lock's margin and
+// deadline.
 func (r *Round) Answered(v *Reply) Effects {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -67,9 +70,14 @@ func (r *Round) Answered(v *Reply) Effects {
 	return e
 }
 
-// discountEvicted voids grants, possibly including v, that a server gave before the pool could know of its replacement (its eviction from the roster).
+// discountEvicted voids grants, possibly including v, that a server gave before the pool could know
+// of its replacement (its eviction from the roster).
 //
-// A server counts only for the failover time F after the other nodes have confirmed that it is still in the roster (rule 6 of docs/safety.md). Then a roster.Lapse begins: if the server turns out to have been replaced, its successor may vote before keys granted in the lapse expire. So a request that left within the lapse is not a vote, and a held lock's confirmation is dated back to the start of the lapse.
+// A server counts only for the failover time F after the other nodes have confirmed that it is
+// still in the roster (rule 6 of docs/safety.md). Then a roster.Lapse begins: if the server turns
+// out to have been replaced, its successor may vote before keys granted in the lapse expire. So a
+// request that left within the lapse is not a vote, and a held lock's confirmation is dated back to
+// the start of the lapse.
 func (r *Round) discountEvicted(v *Reply) {
 	if !r.Op.MayCreate() {
 		return
@@ -89,7 +97,8 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		server := v.Server
 		if v.Kind == protocol.NoVoteOurs {
-			// Covers spares a successor, but a successor without a vote counts only by the old server's confirmation, see Round.bridge.
+			// Covers spares a successor, but a successor without a vote counts only by the old
+			// server's confirmation, see Round.bridge.
 			server = protocol.UnknownServer
 		}
 		if lapse.Node == v.Node && b.Sent && lapse.Covers(server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
@@ -98,7 +107,8 @@ func (r *Round) discountEvicted(v *Reply) {
 	}
 }
 
-// askedAt returns when a node's request left, which is after the round's start if the node was reconnecting. For a skipped node it returns the round's start.
+// askedAt returns when a node's request left, which is after the round's start if the node was
+// reconnecting. For a skipped node it returns the round's start.
 func (r *Round) askedAt(b *Ballot) clock.Instant {
 	if b.Sent {
 		return b.sentAt
@@ -106,9 +116,13 @@ func (r *Round) askedAt(b *Ballot) clock.Instant {
 	return r.start
 }
 
-// attribute makes each server count only once. Votes and grants are stored by node, but while host names move, a server may answer first for one node and then for another. If both answers count, integration/model/names.go finds two owners.
+// attribute makes each server count only once. Votes and grants are stored by node, but while host
+// names move, a server may answer first for one node and then for another. If both answers count,
+// integration/model/names.go finds two owners.
 //
-// So v becomes a failure if its server has already voted in this round. A confirmation that the server gave as another node moves to v's node: the server must neither count twice, nor use another server's confirmation to renew without a vote (Round.bridge).
+// So v becomes a failure if its server has already voted in this round. A confirmation that the
+// server gave as another node moves to v's node: the server must neither count twice, nor use
+// another server's confirmation to renew without a vote (Round.bridge).
 func (r *Round) attribute(v *Reply) {
 	a, i := r.Acquisition, v.Node
 	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
@@ -144,7 +158,9 @@ func (r *Round) attribute(v *Reply) {
 	own.server, own.seat = v.Server, v.Seat
 }
 
-// record notes what the answer to an acquire or a renewal proves about the node's keys, and moves the deadline if a majority has now confirmed the lock. For an acquire it also notes the node's fencing token, or that the node may have queued the call.
+// record notes what the answer to an acquire or a renewal proves about the node's keys, and moves
+// the deadline if a majority has now confirmed the lock. For an acquire it also notes the node's
+// fencing token, or that the node may have queued the call.
 func (r *Round) record(v *Reply) {
 	a := r.Acquisition
 	g, ballot := &a.proof.grants[v.Node], &r.votes[v.Node]

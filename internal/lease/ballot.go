@@ -5,7 +5,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Ballot is one node's part in one round. Nearly every answer is a grant, so only other answers are stored in full, which saves a third of a round's memory.
+// Ballot is one node's part in one round. Nearly every answer is a grant, so only other answers are
+// stored in full, which saves a third of a round's memory.
 type Ballot struct {
 	Skipped bool // the node is not asked
 	Sent    bool // its request has left

@@ -2,7 +2,9 @@ package lease
 
 import "time"
 
-// Effects is what the caller must do after a call that has changed an acquisition. This package does no I/O and sets no timer itself, and nothing may block under an acquisition's mutex. The zero value asks for nothing.
+// Effects is what the caller must do after a call that has changed an acquisition. This package
+// does no I/O and sets no timer itself, and nothing may block under an acquisition's mutex. The
+// zero value asks for nothing.
 //
 // Pool.carryOut in package redlock works through the first two groups of fields, in their order.
 type Effects struct {
@@ -19,7 +21,10 @@ type Effects struct {
 	CutOffIn time.Duration
 	Decided  *Round // this round has its verdict: wake its waiter; set at most once per round
 
-	// Only from Unlock and Close, whose callers wait for the nodes. With Release, the new release must close this channel at its verdict, and the caller reports how the lock ended, because the answers may still show a loss. Without Release, the channel belongs to a release that an earlier call began.
+	// Only from Unlock and Close, whose callers wait for the nodes. With Release, the new release
+	// must close this channel at its verdict, and the caller reports how the lock ended, because
+	// the answers may still show a loss. Without Release, the channel belongs to a release that an
+	// earlier call began.
 	Await chan struct{}
 
 	// Only from Answered, for the node that has answered.
@@ -27,7 +32,8 @@ type Effects struct {
 	LastAnswer bool // no other request of the round is under way
 }
 
-// Report is the event that tells how a lock has ended. Each lock that had a handle gets exactly one.
+// Report is the event that tells how a lock has ended. Each lock that had a handle gets exactly
+// one.
 type Report uint8
 
 const (
@@ -36,7 +42,8 @@ const (
 	ReportLost
 )
 
-// QueueChange is how to correct a waiting call's place in one node's queue, when the call has gone on without that node's answer.
+// QueueChange is how to correct a waiting call's place in one node's queue, when the call has gone
+// on without that node's answer.
 type QueueChange uint8
 
 const (

@@ -36,7 +36,8 @@ type Denial struct {
 	Key      int  // the index of the key to wait for
 }
 
-// newFailure copies a failed round. For an acquire it also works out whether others have the keys, when the keys expire, and whether an immediate retry could succeed.
+// newFailure copies a failed round. For an acquire it also works out whether others have the keys,
+// when the keys expire, and whether an immediate retry could succeed.
 func newFailure(r *Round) *Failure {
 	a, t := r.Acquisition, r.tally
 	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: a.Resources(), Need: t.need, Granted: t.granted,
@@ -60,7 +61,8 @@ func newFailure(r *Round) *Failure {
 	return f
 }
 
-// MayHaveRefusedOthers returns whether the acquire failed for lack of answers, but may have set keys on enough nodes to block other callers. An Unfenced acquire even had a quorum.
+// MayHaveRefusedOthers returns whether the acquire failed for lack of answers, but may have set
+// keys on enough nodes to block other callers. An Unfenced acquire even had a quorum.
 func (f *Failure) MayHaveRefusedOthers() bool {
 	keys := 0
 	for _, b := range f.Ballots {
@@ -71,7 +73,8 @@ func (f *Failure) MayHaveRefusedOthers() bool {
 	return f.Unfenced || !f.Held && keys > len(f.Ballots)-f.Need
 }
 
-// HasHolder returns whether a single owner has the keys on enough nodes to refuse the acquire. A key that is only reserved for a waiter (an offer) has no owner.
+// HasHolder returns whether a single owner has the keys on enough nodes to refuse the acquire. A
+// key that is only reserved for a waiter (an offer) has no owner.
 func (f *Failure) HasHolder() bool {
 	owned := map[string]int{}
 	for _, b := range f.Ballots {
@@ -88,7 +91,9 @@ func (f *Failure) HasHolder() bool {
 	return false
 }
 
-// CountLateDenials counts the denials that arrived after an acquire was refused, and returns the updated Failure, or nil if there were none. The first denials may have named a losing contender as the holder.
+// CountLateDenials counts the denials that arrived after an acquire was refused, and returns the
+// updated Failure, or nil if there were none. The first denials may have named a losing contender
+// as the holder.
 func (r *Round) CountLateDenials() *Failure {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -104,7 +109,10 @@ func (r *Round) CountLateDenials() *Failure {
 	return newFailure(r)
 }
 
-// NeedsQueue returns whether a call with WithPolling must join the nodes' queues after all, because it was denied by callers that may never leave the key free: queued callers pass the key to each other, and readers overlap. Calls of polling pools do not count even if queued, or they would keep each other in the queue forever.
+// NeedsQueue returns whether a call with WithPolling must join the nodes' queues after all, because
+// it was denied by callers that may never leave the key free: queued callers pass the key to each
+// other, and readers overlap. Calls of polling pools do not count even if queued, or they would
+// keep each other in the queue forever.
 func (r *Round) NeedsQueue() bool {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -121,7 +129,8 @@ func (r *Round) NeedsQueue() bool {
 	})
 }
 
-// expiryOf returns how long until the conflicting keys have expired on the given number of nodes, so that a waiter knows when to ask again; 0 if unknown.
+// expiryOf returns how long until the conflicting keys have expired on the given number of nodes,
+// so that a waiter knows when to ask again; 0 if unknown.
 func (votes ballots) expiryOf(nodes int) time.Duration {
 	var left []time.Duration
 	for _, b := range votes {
@@ -136,9 +145,13 @@ func (votes ballots) expiryOf(nodes int) time.Duration {
 	return left[nodes-1] + time.Millisecond // the nodes count whole milliseconds, rounded down
 }
 
-// obstacle returns the index of the key for which a failed acquire should wait. Denials may name different keys. A fair call waits for the highest index. An unfair call stays with firstKey, the key that it has waited for so far, while most denials name it.
+// obstacle returns the index of the key for which a failed acquire should wait. Denials may name
+// different keys. A fair call waits for the highest index. An unfair call stays with firstKey, the
+// key that it has waited for so far, while most denials name it.
 //
-// On a tie the call switches, because either key may be only a rival's grant in a failing round, or a leftover on one node. A wrong switch corrects itself: unlike a held key, that key is soon free and offered to the call, and the next round switches back.
+// On a tie the call switches, because either key may be only a rival's grant in a failing round, or
+// a leftover on one node. A wrong switch corrects itself: unlike a held key, that key is soon free
+// and offered to the call, and the next round switches back.
 func (votes ballots) obstacle(firstKey int, fair bool) int {
 	var first, others, last int
 	for _, b := range votes {

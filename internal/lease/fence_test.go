@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// grantFences answers an acquire with a character for each node: a digit grants that fence, x denies, and ? is under way.
+// grantFences answers an acquire with a character for each node: a digit grants that fence, x
+// denies, and ? is under way.
 func (p *pool) grantFences(nodes string, micros [3]int64) *Round {
 	r := p.acquire(usual(), "token")
 	for i, c := range nodes {

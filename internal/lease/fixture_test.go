@@ -45,7 +45,8 @@ func (p *pool) answer(r *Round, v Reply) protocol.Kind {
 
 func (p *pool) deadline(l *Acquisition) time.Duration { return p.now + l.proof.remaining(p.Now()) }
 
-// asked has a ? for each node that gets a request, and a dot for the others. It is empty for no round.
+// asked has a ? for each node that gets a request, and a dot for the others. It is empty for no
+// round.
 func asked(r *Round) (nodes string) {
 	for i := 0; r != nil && i < len(r.votes); i++ {
 		nodes += map[bool]string{true: "?", false: "."}[r.Asks(i)]

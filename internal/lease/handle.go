@@ -9,7 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Handle is one caller's share of a lock. It is a field of the caller's own object, and must not move once open. The acquisition refers to the Handle weakly, to detect that the caller has dropped the object.
+// Handle is one caller's share of a lock. It is a field of the caller's own object, and must not
+// move once open. The acquisition refers to the Handle weakly, to detect that the caller has
+// dropped the object.
 type Handle struct {
 	*handleCore                 // nil until it is opened
 	live        context.Context // nil until Context is called
@@ -37,7 +39,8 @@ type handleCore struct {
 	loss    *Loss // a loss before the handle left; unlike endedBy, it may be found after the end
 }
 
-// Open makes h the first handle of a lock that was just taken at the given call site. WithMaxHold and the minimum hold count from now.
+// Open makes h the first handle of a lock that was just taken at the given call site. WithMaxHold
+// and the minimum hold count from now.
 func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -52,7 +55,8 @@ func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 	}
 }
 
-// Share makes h a further handle of a read lock, for another reader in this process. It returns false if the lock has ended, or has no handle any more.
+// Share makes h a further handle of a read lock, for another reader in this process. It returns
+// false if the lock has ended, or has no handle any more.
 func (h *Handle) Share(a *Acquisition, at reason.CallSite) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -63,7 +67,8 @@ func (h *Handle) Share(a *Acquisition, at reason.CallSite) bool {
 	return true
 }
 
-// Nest makes h a reentrant handle of outer's lock. It returns false if outer has ended, or the nodes' answers have already shown that the lock is lost.
+// Nest makes h a reentrant handle of outer's lock. It returns false if outer has ended, or the
+// nodes' answers have already shown that the lock is lost.
 func (h *Handle) Nest(outer *Handle, at reason.CallSite) bool {
 	a := outer.acquisition
 	a.mu.Lock()
@@ -103,7 +108,8 @@ func (h *Handle) State() HandleState {
 	return s
 }
 
-// ValidUntil returns the time of day until which the caller may rely on the lock. If the handle has ended, the result is not in the future.
+// ValidUntil returns the time of day until which the caller may rely on the lock. If the handle has
+// ended, the result is not in the future.
 func (h *Handle) ValidUntil() time.Time {
 	a := h.acquisition
 	a.mu.Lock()
@@ -119,7 +125,8 @@ func (h *Handle) ValidUntil() time.Time {
 	return at.Add(min(left, clock.Forever))
 }
 
-// Lost returns a channel that is closed when the handle ends because the lock is lost. Other ends, such as Unlock, leave it open.
+// Lost returns a channel that is closed when the handle ends because the lock is lost. Other ends,
+// such as Unlock, leave it open.
 func (h *Handle) Lost() <-chan struct{} {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -132,7 +139,8 @@ func (h *Handle) Lost() <-chan struct{} {
 	return h.lost
 }
 
-// Context returns a context that is cancelled when the handle ends or its grace (WithGrace) begins. The first call creates it, with parent's values plus the given key and value.
+// Context returns a context that is cancelled when the handle ends or its grace (WithGrace) begins.
+// The first call creates it, with parent's values plus the given key and value.
 func (h *Handle) Context(parent context.Context, key, value any) context.Context {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -144,14 +152,16 @@ func (h *Handle) Context(parent context.Context, key, value any) context.Context
 	return h.live
 }
 
-// Bind arranges for cancel to be called when the handle ends or its grace (WithGrace) begins. cancel runs with the mutex held, so that nobody sees an ended handle with a live context.
+// Bind arranges for cancel to be called when the handle ends or its grace (WithGrace) begins.
+// cancel runs with the mutex held, so that nobody sees an ended handle with a live context.
 func (h *Handle) Bind(cancel context.CancelCauseFunc) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	h.bind(cancel)
 }
 
-// BeginWork records that a function of Do or Lead runs under the handle, so that Close does not release the keys meanwhile. If the handle has ended, BeginWork returns why instead.
+// BeginWork records that a function of Do or Lead runs under the handle, so that Close does not
+// release the keys meanwhile. If the handle has ended, BeginWork returns why instead.
 func (h *Handle) BeginWork() error {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -161,14 +171,16 @@ func (h *Handle) BeginWork() error {
 	return h.err
 }
 
-// Retire tells the caller that the lock has ended, but the keys stay until the handle is unlocked, because code may still run under it.
+// Retire tells the caller that the lock has ended, but the keys stay until the handle is unlocked,
+// because code may still run under it.
 func (h *Handle) Retire(cause error) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	h.retire(cause)
 }
 
-// EndWork records that a function counted by BeginWork has returned. After Retire, the last such function must unlock the handle.
+// EndWork records that a function counted by BeginWork has returned. After Retire, the last such
+// function must unlock the handle.
 func (h *Handle) EndWork() (mustUnlock bool) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -176,7 +188,9 @@ func (h *Handle) EndWork() (mustUnlock bool) {
 	return h.retired && h.running == 0
 }
 
-// FindDropped returns whether a handle was garbage collected without Unlock, and the call site that took the lock. It ignores leases, which end by themselves. For other locks, it makes the reference to each handle weak when it first sees that handle.
+// FindDropped returns whether a handle was garbage collected without Unlock, and the call site that
+// took the lock. It ignores leases, which end by themselves. For other locks, it makes the
+// reference to each handle weak when it first sees that handle.
 func (a *Acquisition) FindDropped() (at reason.CallSite, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -191,7 +205,8 @@ func (a *Acquisition) FindDropped() (at reason.CallSite, found bool) {
 	return at, found
 }
 
-// bind adds cancel to the functions that run when the handle ends or its grace (WithGrace) begins. If either has happened, bind calls cancel at once.
+// bind adds cancel to the functions that run when the handle ends or its grace (WithGrace) begins.
+// If either has happened, bind calls cancel at once.
 func (c *handleCore) bind(cancel context.CancelCauseFunc) {
 	switch other := c.cancel; {
 	case c.graced:
@@ -205,7 +220,8 @@ func (c *handleCore) bind(cancel context.CancelCauseFunc) {
 	}
 }
 
-// end records why the caller no longer holds the lock, and cancels the handle's contexts. It returns false if the handle had ended already.
+// end records why the caller no longer holds the lock, and cancels the handle's contexts. It
+// returns false if the handle had ended already.
 func (c *handleCore) end(cause error) bool {
 	if c.err != nil {
 		return false
@@ -217,7 +233,8 @@ func (c *handleCore) end(cause error) bool {
 	return true
 }
 
-// lose ends the handle because the lock is lost. If the handle had ended already, only its Unlock reports the loss.
+// lose ends the handle because the lock is lost. If the handle had ended already, only its Unlock
+// reports the loss.
 func (c *handleCore) lose(why *Loss) {
 	c.loss = why
 	if c.end(why.Err()) {
@@ -233,7 +250,8 @@ func (c *handleCore) retire(cause error) {
 	c.end(cause)
 }
 
-// leave ends the handle and unlinks it, so that it no longer delays the release of the keys. It returns false if the handle had left already.
+// leave ends the handle and unlinks it, so that it no longer delays the release of the keys. It
+// returns false if the handle had left already.
 func (c *handleCore) leave(cause error) bool {
 	if c.left {
 		return false

@@ -8,7 +8,9 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Keys may outlast a lock's validity: the restart guard bounds how long a lock is trusted without a confirmation, not how long its keys stay. Three features rely on this, and integration/model/outlive.go checks the rules:
+// Keys may outlast a lock's validity: the restart guard bounds how long a lock is trusted without a
+// confirmation, not how long its keys stay. Three features rely on this, and
+// integration/model/outlive.go checks the rules:
 //
 //	                        expiry of the keys             deadline
 //	any acquire             TTL                            by the TTL
@@ -16,9 +18,11 @@ import (
 //	WithOnce                max(TTL, rest of the hold)     by the TTL
 //	hold after Unlock       rest of the hold               none: no work relies on it, so silent nodes do not end it
 //
-// The acquire itself always uses the TTL. Otherwise a failed acquire would leave long-lived keys on the nodes that miss its release.
+// The acquire itself always uses the TTL. Otherwise a failed acquire would leave long-lived keys on
+// the nodes that miss its release.
 
-// longKeys is the state of these features, of a lock in transit, and of ExtendFor. Other locks have none.
+// longKeys is the state of these features, of a lock in transit, and of ExtendFor. Other locks have
+// none.
 type longKeys struct {
 	lifetime  Span // of a long lease that is held, or of a minimum hold that has begun
 	keep      Span // the minimum hold or handoff limit: the lock stays held even without handles
@@ -29,7 +33,8 @@ type longKeys struct {
 	resizing *resizing // nil before ExtendFor
 }
 
-// holdState is the progress of the rest of a minimum hold. The hold "begins" when the last handle leaves.
+// holdState is the progress of the rest of a minimum hold. The hold "begins" when the last handle
+// leaves.
 type holdState uint8
 
 const (
@@ -55,10 +60,14 @@ func (p *proof) lifetime() Span  { return p.long.orZero().lifetime }
 func (p *proof) keep() Span      { return p.long.orZero().keep }
 func (p *proof) hold() holdState { return p.long.orZero().hold }
 
-// awaitsUnlock returns whether an Unlock within the minimum hold still waits for the nodes, to learn if the lock lasted until the call. The hold must not end before then, or Unlock's request could be dropped.
+// awaitsUnlock returns whether an Unlock within the minimum hold still waits for the nodes, to
+// learn if the lock lasted until the call. The hold must not end before then, or Unlock's request
+// could be dropped.
 func (p *proof) awaitsUnlock() bool { return p.long.orZero().unlocking }
 
-// longestExpiry returns how long a node may keep the keys if it misses their release. The transport must retry the release for that long, or a node that comes back would keep a dead lock for the whole lease or hold.
+// longestExpiry returns how long a node may keep the keys if it misses their release. The transport
+// must retry the release for that long, or a node that comes back would keep a dead lock for the
+// whole lease or hold.
 func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	if s := p.resized(); s != nil {
 		return s.longest + d.Allowance(s.longest)
@@ -70,14 +79,16 @@ func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	return most + d.Allowance(most)
 }
 
-// StoreOnce makes the round that completes an acquire with WithOnce. It gives the keys the expiry of the whole minimum hold before the job begins, so that the hold survives a crash.
+// StoreOnce makes the round that completes an acquire with WithOnce. It gives the keys the expiry
+// of the whole minimum hold before the job begins, so that the hold survives a crash.
 func (a *Acquisition) StoreOnce() *Round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return newRound(storingOnce, a, max(a.proof.TTL, a.MinHold))
 }
 
-// EarlyHold makes a renewal that extends the keys to the end of the minimum hold. Unlock normally does this, but cannot once the pool is closed. It returns nil if no renewal is needed.
+// EarlyHold makes a renewal that extends the keys to the end of the minimum hold. Unlock normally
+// does this, but cannot once the pool is closed. It returns nil if no renewal is needed.
 func (a *Acquisition) EarlyHold() *Round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,13 +98,15 @@ func (a *Acquisition) EarlyHold() *Round {
 	return nil
 }
 
-// needsEarlyHold returns whether a lock is still in use, and its keys may expire within its minimum hold unless EarlyHold extends them.
+// needsEarlyHold returns whether a lock is still in use, and its keys may expire within its minimum
+// hold unless EarlyHold extends them.
 func (a *Acquisition) needsEarlyHold(now clock.Instant) bool {
 	valid := a.proof.remaining(now)
 	return a.phase == held && a.handles != nil && !a.proof.Fixed && 0 < valid && valid < a.proof.keep().left(now)
 }
 
-// beginHold makes the end of the minimum hold the end of the lock, if no handle is left and the hold is not over. It returns whether a majority has yet to set that expiry.
+// beginHold makes the end of the minimum hold the end of the lock, if no handle is left and the
+// hold is not over. It returns whether a majority has yet to set that expiry.
 func (a *Acquisition) beginHold(now clock.Instant) bool {
 	p := &a.proof
 	if a.phase != held || a.handles != nil || a.MinHold == 0 || p.keep().left(now) <= 0 {
@@ -105,13 +118,17 @@ func (a *Acquisition) beginHold(now clock.Instant) bool {
 	return p.hold() == holdUnconfirmed
 }
 
-// mayForgetHold returns whether the pool can stop renewing a lock of which only the minimum hold is left: the keys already expire with the hold, and the pool's only node could not restore them. A hold that may end before the waiters' next poll is kept, so that its release wakes them.
+// mayForgetHold returns whether the pool can stop renewing a lock of which only the minimum hold is
+// left: the keys already expire with the hold, and the pool's only node could not restore them. A
+// hold that may end before the waiters' next poll is kept, so that its release wakes them.
 func (a *Acquisition) mayForgetHold() bool {
 	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock() &&
 		a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
 }
 
-// hasAbandonedHold returns whether the keys may expire before the end of a minimum hold that has begun, because no majority has set that expiry. With WithOnce, that expiry was set before the job began.
+// hasAbandonedHold returns whether the keys may expire before the end of a minimum hold that has
+// begun, because no majority has set that expiry. With WithOnce, that expiry was set before the job
+// began.
 func (a *Acquisition) hasAbandonedHold() bool {
 	return a.proof.hold() == holdUnconfirmed && !a.Once && a.proof.lifetime().left(a.env.Clock.Now()) > 0
 }
@@ -123,7 +140,8 @@ func newHoldRound(a *Acquisition) *Round {
 	return r
 }
 
-// HoldFailure returns why a finished renewal, which may be from EarlyHold, has not set the keys to expire at the end of the minimum hold; nil if that expiry is set or the hold is over.
+// HoldFailure returns why a finished renewal, which may be from EarlyHold, has not set the keys to
+// expire at the end of the minimum hold; nil if that expiry is set or the hold is over.
 func (r *Round) HoldFailure() *Failure {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -135,14 +153,17 @@ func (r *Round) HoldFailure() *Failure {
 	return newFailure(r)
 }
 
-// MayWinNext returns whether repeating a failed renewal may succeed: the round was not refused, and some nodes lacked the keys. A node on which the renewal has set the keys again counts from the next round.
+// MayWinNext returns whether repeating a failed renewal may succeed: the round was not refused, and
+// some nodes lacked the keys. A node on which the renewal has set the keys again counts from the
+// next round.
 func (r *Round) MayWinNext() bool {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
 	return r.verdict == Unknown && r.tally.denied > 0
 }
 
-// isSuperseded returns whether the round is a renewal from before the last handle left and the minimum hold began. Sending it would give the keys a TTL instead of the rest of the hold.
+// isSuperseded returns whether the round is a renewal from before the last handle left and the
+// minimum hold began. Sending it would give the keys a TTL instead of the rest of the hold.
 func (r *Round) isSuperseded() bool {
 	return r.Acquisition.proof.hold() != holdNotBegun && r.Op != protocol.Hold
 }

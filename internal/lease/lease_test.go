@@ -139,12 +139,13 @@ func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
 	}
 }
 
-// Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
-// begun on the other.
+// Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each
+// as it reconnects, while a renewal has begun on the other.
 func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for name, c := range map[string]struct {
-		// from and until are those of node 1's lapse. The round begins at 10 s, and node 1 is asked 10 ms later.
+		// from and until are those of node 1's lapse. The round begins at 10 s, and node 1 is asked
+		// 10 ms later.
 		from, until time.Duration
 		want        Verdict
 	}{

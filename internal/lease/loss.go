@@ -38,7 +38,8 @@ type trouble struct {
 
 func (t *trouble) hasGrace() bool { return t != nil && t.grace != nil }
 
-// CheckDeadline ends a lock whose deadline has passed. Shortly before, if the lock has WithGrace, it cancels the handles' contexts. isHeld is also true if only the minimum hold remains.
+// CheckDeadline ends a lock whose deadline has passed. Shortly before, if the lock has WithGrace,
+// it cancels the handles' contexts. isHeld is also true if only the minimum hold remains.
 func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -57,7 +58,9 @@ func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	return a.lose(why), false
 }
 
-// lose stops renewing a lock that is lost, and ends its handles. Before the deadline, the remaining keys stay until the handles are unlocked: the caller's work needs time to stop, and a release would let the next owner in at once.
+// lose stops renewing a lock that is lost, and ends its handles. Before the deadline, the remaining
+// keys stay until the handles are unlocked: the caller's work needs time to stop, and a release
+// would let the next owner in at once.
 func (a *Acquisition) lose(why *Loss) Effects {
 	report := ReportLost
 	// The work is over and the lock has reached its agreed end: nothing was lost.
@@ -73,7 +76,8 @@ func (a *Acquisition) lose(why *Loss) Effects {
 	return Effects{Release: ended, Report: a.report(report), Err: why.Err()}
 }
 
-// loseWork ends the handles at the deadline of a lock whose minimum hold goes on. A release would let another host run the job again, so the rest of the hold begins instead.
+// loseWork ends the handles at the deadline of a lock whose minimum hold goes on. A release would
+// let another host run the job again, so the rest of the hold begins instead.
 func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
 	for a.handles != nil {
 		a.handles.lose(why)
@@ -85,7 +89,8 @@ func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
 	return Effects{Report: ReportLost, Err: why.Err(), HoldLeft: a.proof.keep().left(now), Reschedule: true}
 }
 
-// graceIn returns how long until WithGrace cancels the handles' contexts, ahead of the deadline; clock.Forever if that is not to come.
+// graceIn returns how long until WithGrace cancels the handles' contexts, ahead of the deadline;
+// clock.Forever if that is not to come.
 func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
 	if a.Grace == 0 || a.phase != held || a.handles == nil || a.trouble.hasGrace() {
 		return clock.Forever
@@ -93,7 +98,8 @@ func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
 	return min(a.proof.remaining(now)-a.Grace, clock.Forever)
 }
 
-// beginGrace cancels each handle's contexts without ending the handle, so that the work can stop while the lock is still valid.
+// beginGrace cancels each handle's contexts without ending the handle, so that the work can stop
+// while the lock is still valid.
 func (a *Acquisition) beginGrace(now clock.Instant) {
 	a.trouble = cmp.Or(a.trouble, new(trouble))
 	a.trouble.grace = newLoss(a, Loss{Reason: a.proof.expiryReason(now), Ahead: true})
@@ -105,7 +111,8 @@ func (a *Acquisition) beginGrace(now clock.Instant) {
 	}
 }
 
-// newLoss completes loss with the lock's resources, its deadline and the error for callers. A loss for lack of answers gets the last failed renewal as its explanation.
+// newLoss completes loss with the lock's resources, its deadline and the error for callers. A loss
+// for lack of answers gets the last failed renewal as its explanation.
 func newLoss(a *Acquisition, loss Loss) *Loss {
 	if loss.Reason == Silence && a.trouble != nil {
 		loss.Failure = a.trouble.failedRenewal
@@ -124,10 +131,13 @@ func (loss *Loss) Err() error {
 	return loss.worded
 }
 
-// weigh counts an answer that lacks our owner token as evidence that the lock is lost. The lock is lost once so many nodes with a vote lack the token in one round that no majority can have had it: another client may then have had a quorum.
+// weigh counts an answer that lacks our owner token as evidence that the lock is lost. The lock is
+// lost once so many nodes with a vote lack the token in one round that no majority can have had it:
+// another client may then have had a quorum.
 //
-// Answers count even after the round is decided. A renewal sets missing keys again, so no later round would see what this one has seen, and the
-// caller would never learn that its work was unprotected.
+// Answers count even after the round is decided. A renewal sets missing keys again, so no later
+// round would see what this one has seen, and the caller would never learn that its work was
+// unprotected.
 func (r *Round) weigh(v *Reply) {
 	p, lacks := &r.Acquisition.proof, v.Absent
 	if v.Kind == protocol.Refilled {
@@ -150,16 +160,20 @@ func (r *Round) weigh(v *Reply) {
 	}
 }
 
-// mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is evidence of a loss. This is true until the lock's end.
+// mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is
+// evidence of a loss. This is true until the lock's end.
 //
-// A short minimum hold may end while the answers to Unlock, or to an earlier renewal, are in flight. Until the validity runs out, these answers still tell whether the lock was held until Unlock, unless an unanswered request may have shortened the expiry on the node.
+// A short minimum hold may end while the answers to Unlock, or to an earlier renewal, are in
+// flight. Until the validity runs out, these answers still tell whether the lock was held until
+// Unlock, unless an unanswered request may have shortened the expiry on the node.
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
 	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && p.validityLeft(now) > 0
 }
 
-// noteLoss records in the lock and its handles that the lock is lost, as soon as the answers show it, so that no Unlock returns nil while the renewal is unfinished.
+// noteLoss records in the lock and its handles that the lock is lost, as soon as the answers show
+// it, so that no Unlock returns nil while the renewal is unfinished.
 func (r *Round) noteLoss() {
 	if a := r.Acquisition; a.seenLoss == nil && r.evidence().isLost() {
 		a.seenLoss = newLoss(a, Loss{Reason: r.lossReason()})
@@ -171,7 +185,9 @@ func (r *Round) noteLoss() {
 
 // evidence returns the tally that decides whether the lock is lost.
 //
-// A restarted node has forgotten an operator's revocation together with the keys, and its answer would still count as a grant (Round.bridge). So once any node shows a revocation, such nodes count as revoked, too.
+// A restarted node has forgotten an operator's revocation together with the keys, and its answer
+// would still count as a grant (Round.bridge). So once any node shows a revocation, such nodes
+// count as revoked, too.
 func (r *Round) evidence() tally {
 	t := r.tally
 	if t.revoked > 0 {
@@ -190,7 +206,9 @@ func (r *Round) lossReason() Reason {
 	return r.evidence().lossReason(holding)
 }
 
-// unclaimedLoss returns the loss of the lock if a renewal's answers show it but its verdict does not. FinishRenewal would miss that loss, so Answered must end the lock. This happens if the answers arrive after the round is decided, or after the caller has given up.
+// unclaimedLoss returns the loss of the lock if a renewal's answers show it but its verdict does
+// not. FinishRenewal would miss that loss, so Answered must end the lock. This happens if the
+// answers arrive after the round is decided, or after the caller has given up.
 func (r *Round) unclaimedLoss() *Loss {
 	verdictTells := r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes)
 	if r.kind != renewing || verdictTells || !r.evidence().isLost() {
@@ -199,7 +217,9 @@ func (r *Round) unclaimedLoss() *Loss {
 	return r.Acquisition.seenLoss
 }
 
-// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was lost, and records any loss in the unlocking handle. Unlock must not return nil while pending answers could still show that the work was unprotected.
+// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was
+// lost, and records any loss in the unlocking handle. Unlock must not return nil while pending
+// answers could still show that the work was unprotected.
 func (r *Round) judgeUnlock() bool {
 	a, refilled := r.Acquisition, 0
 	if r.noteLoss(); a.seenLoss != nil {

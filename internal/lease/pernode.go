@@ -1,6 +1,8 @@
 package lease
 
-// newPerNode returns a new T, and an E for each node. For the usual node counts they share one allocation of the exact size, because a busy pool spends a fifth of its time on garbage collection.
+// newPerNode returns a new T, and an E for each node. For the usual node counts they share one
+// allocation of the exact size, because a busy pool spends a fifth of its time on garbage
+// collection.
 func newPerNode[T, E any](nodes int) (*T, []E) {
 	switch nodes {
 	case 1:

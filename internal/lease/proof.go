@@ -8,7 +8,8 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// proof records what each node has said about one token, and how long those answers prove ownership. It knows nothing of handles, queues and rounds.
+// proof records what each node has said about one token, and how long those answers prove
+// ownership. It knows nothing of handles, queues and rounds.
 type proof struct {
 	*Terms                    // read-only; ExtendFor replaces the pointer
 	began       clock.Instant // when the first request left; reset by Take and by Handle.Open
@@ -18,7 +19,9 @@ type proof struct {
 	long        *longKeys     // nil if the keys simply last for a TTL
 }
 
-// remaining returns how long the lock lasts without another renewal; zero or less if it is over. Once only a minimum hold is left, no caller relies on the lock, so it lasts until the end of the hold, confirmed or not.
+// remaining returns how long the lock lasts without another renewal; zero or less if it is over.
+// Once only a minimum hold is left, no caller relies on the lock, so it lasts until the end of the
+// hold, confirmed or not.
 func (p *proof) remaining(now clock.Instant) time.Duration {
 	if p.hold() != holdNotBegun {
 		return p.lifetime().left(now)
@@ -26,7 +29,8 @@ func (p *proof) remaining(now clock.Instant) time.Duration {
 	return p.proven(now)
 }
 
-// proven returns how long ownership is still proven: the rest of the validity, unless a long lease or WithMaxHold ends first.
+// proven returns how long ownership is still proven: the rest of the validity, unless a long lease
+// or WithMaxHold ends first.
 func (p *proof) proven(now clock.Instant) time.Duration {
 	left := p.validityLeft(now)
 	if p.lifetime().isSet() {
@@ -38,12 +42,16 @@ func (p *proof) proven(now clock.Instant) time.Duration {
 	return left
 }
 
-// validityLeft returns the validity less the time since the last confirmation. Nothing else limits an acquire.
+// validityLeft returns the validity less the time since the last confirmation. Nothing else limits
+// an acquire.
 func (p *proof) validityLeft(now clock.Instant) time.Duration {
 	return remaining(p.Validity, p.confirmedAt, now)
 }
 
-// moveDeadline moves the deadline forward after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts. A deadline that has passed does not move, because a caller may have been told that the lock is lost. readClock is called only if a majority has confirmed.
+// moveDeadline moves the deadline forward after a renewal. A majority must have confirmed the lock,
+// so the majority-th latest confirmation counts. A deadline that has passed does not move, because
+// a caller may have been told that the lock is lost. readClock is called only if a majority has
+// confirmed.
 func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	var buf [16]clock.Instant
 	confirmed := buf[:0]
@@ -55,7 +63,8 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	if len(confirmed) < majority {
 		return
 	}
-	// Compare by both clocks: either alone would misorder instants that were backdated across a suspend.
+	// Compare by both clocks: either alone would misorder instants that were backdated across a
+	// suspend.
 	now := readClock()
 	byAge := func(a, b clock.Instant) int { return cmp.Compare(clock.Elapsed(a, now), clock.Elapsed(b, now)) }
 	slices.SortFunc(confirmed, byAge)
@@ -64,7 +73,8 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	}
 }
 
-// expiryReason returns which limit sets the deadline, as the reason for a loss at that time. The deadline may still be ahead, as when the grace begins.
+// expiryReason returns which limit sets the deadline, as the reason for a loss at that time. The
+// deadline may still be ahead, as when the grace begins.
 func (p *proof) expiryReason(now clock.Instant) Reason {
 	switch {
 	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= p.validityLeft(now):
@@ -75,7 +85,8 @@ func (p *proof) expiryReason(now clock.Instant) Reason {
 	return Silence
 }
 
-// lifeLeft returns the time until WithLease or WithMaxHold ends the lock, however often it is renewed; clock.Forever if it has neither.
+// lifeLeft returns the time until WithLease or WithMaxHold ends the lock, however often it is
+// renewed; clock.Forever if it has neither.
 func (p *proof) lifeLeft(now clock.Instant) time.Duration {
 	limit := clock.Forever
 	if p.Fixed {
@@ -106,7 +117,8 @@ func remaining(validity time.Duration, start, now clock.Instant) time.Duration {
 	return validity - clock.Elapsed(start, now)
 }
 
-// Span is a length of time from an instant. Like a key's expiry, it runs on while this machine is suspended.
+// Span is a length of time from an instant. Like a key's expiry, it runs on while this machine is
+// suspended.
 type Span struct {
 	From   clock.Instant
 	Length time.Duration

@@ -25,8 +25,8 @@ func TestMarginFormula(t *testing.T) {
 	}
 }
 
-// Whatever is confirmed in whatever order, the deadline only moves forward, is that of the majority-th latest
-// confirmation, and never moves once it has passed.
+// Whatever is confirmed in whatever order, the deadline only moves forward, is that of the
+// majority-th latest confirmation, and never moves once it has passed.
 func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 10, 11, 12, 3, 4})
 	f.Add([]byte{255, 3, 0, 0, 9})

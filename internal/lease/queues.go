@@ -4,7 +4,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Ticket is a call's state in the nodes' queues of waiters. The acquisition's first release consumes the ticket.
+// Ticket is a call's state in the nodes' queues of waiters. The acquisition's first release
+// consumes the ticket.
 type Ticket struct {
 	Place  protocol.Place // NoPlace: the call does not wait
 	Queued bool           // a node has denied the call, and so knows its place
@@ -17,12 +18,15 @@ type QueueUpdate struct {
 	AllNodes bool            // also tell skipped nodes, which may have offered us the keys by now
 	WasHeld  bool            // the lock was held: this process's next waiter may replace Action
 
-	// A denied MultiLock waits in the queues of these keys, with this place. The nodes that granted its acquire have yet to be told.
+	// A denied MultiLock waits in the queues of these keys, with this place. The nodes that granted
+	// its acquire have yet to be told.
 	WaitsFor []string
 	Place    protocol.Place
 }
 
-// queueUpdate decides what the release of an acquisition with these keys does to the nodes' queues of waiters: a call that got the lock leaves them, and a call that others have denied goes on waiting. queueUpdate changes nothing.
+// queueUpdate decides what the release of an acquisition with these keys does to the nodes' queues
+// of waiters: a call that got the lock leaves them, and a call that others have denied goes on
+// waiting. queueUpdate changes nothing.
 func (b *bid) queueUpdate(mode Mode, keys []string) QueueUpdate {
 	switch {
 	case b.served:

@@ -6,15 +6,19 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// ErrHoldAbandoned says that a lock has ended within a minimum hold whose expiry no majority has set.
+// ErrHoldAbandoned says that a lock has ended within a minimum hold whose expiry no majority has
+// set.
 var ErrHoldAbandoned = errors.New("the minimum hold was never stored")
 
 // Unlock ends the handle when its caller is done with the lock. The effects are one of these:
 //
 //   - Release and Await: h was the last handle of a held lock.
-//   - Send: h was the last handle, but the minimum hold is not over. The round sets the keys to expire with the hold, and FinishHold takes its result.
-//   - Await alone: h has already begun a release. A second release that overtook the first would make the lock look lost.
-//   - Neither Await nor Send: other handles remain, or the lock has ended in another way. Only then can Unlock return an error: the handle's loss, or ErrHoldAbandoned.
+//   - Send: h was the last handle, but the minimum hold is not over. The round sets the keys to
+//     expire with the hold, and FinishHold takes its result.
+//   - Await alone: h has already begun a release. A second release that overtook the first would
+//     make the lock look lost.
+//   - Neither Await nor Send: other handles remain, or the lock has ended in another way. Only then
+//     can Unlock return an error: the handle's loss, or ErrHoldAbandoned.
 func (h *Handle) Unlock(cause error) (Effects, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -40,7 +44,10 @@ func (h *Handle) Unlock(cause error) (Effects, error) {
 	return a.afterUnlock(cause), err
 }
 
-// FinishHold completes an Unlock within the minimum hold, and returns an error if the lock was lost before that Unlock. Only the first Unlock can find this out: the round of a repeated call comes too late to tell. isStored says that the keys now expire with the hold; if not, the watchdog retries soon.
+// FinishHold completes an Unlock within the minimum hold, and returns an error if the lock was lost
+// before that Unlock. Only the first Unlock can find this out: the round of a repeated call comes
+// too late to tell. isStored says that the keys now expire with the hold; if not, the watchdog
+// retries soon.
 func (h *Handle) FinishHold(r *Round, isStored bool, cause error) (e Effects, lost error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -55,7 +62,8 @@ func (h *Handle) FinishHold(r *Round, isStored bool, cause error) (e Effects, lo
 	return a.afterUnlock(cause), h.loss.Err()
 }
 
-// afterUnlock ends the acquisition unless its keys must stay (isKept). Otherwise it reschedules the watchdog, which must end the acquisition later.
+// afterUnlock ends the acquisition unless its keys must stay (isKept). Otherwise it reschedules the
+// watchdog, which must end the acquisition later.
 func (a *Acquisition) afterUnlock(cause error) Effects {
 	e, kept := a.endIfUnkept(cause)
 	e.Reschedule = kept
@@ -69,10 +77,14 @@ func (h *Handle) IsReleased() bool {
 	return h.acquisition.outcome != nil && h.acquisition.outcome.released
 }
 
-// Release makes the round that releases a dead acquisition on every node that may ever have had its keys. Only the first release changes
-// the queues of waiters.
+// Release makes the round that releases a dead acquisition on every node that may ever have had its
+// keys. Only the first release changes the queues of waiters.
 //
-// The other nodes are skipped: a slow node drops the unsent acquires of ended locks, and their releases would pile up in its queue. Skipped nodes count as free, like nodes that confirm the release, and K free nodes win the round. But a node whose server has moved since the acquire is asked, because the server may have got the keys under another node's name. If the keys are to expire with a minimum hold (keysStay), all nodes are skipped.
+// The other nodes are skipped: a slow node drops the unsent acquires of ended locks, and their
+// releases would pile up in its queue. Skipped nodes count as free, like nodes that confirm the
+// release, and K free nodes win the round. But a node whose server has moved since the acquire is
+// asked, because the server may have got the keys under another node's name. If the keys are to
+// expire with a minimum hold (keysStay), all nodes are skipped.
 func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,7 +117,8 @@ func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	return r, update
 }
 
-// Epochs returns the epochs in which the acquire began, and in which the release r chose its nodes, so that the release can follow a server that has moved to another node. Neither changes.
+// Epochs returns the epochs in which the acquire began, and in which the release r chose its nodes,
+// so that the release can follow a server that has moved to another node. Neither changes.
 func (r *Round) Epochs() (acquired, released protocol.Epoch) { return r.Acquisition.epoch, r.epoch }
 
 // ReleaseResult is the result of a release.

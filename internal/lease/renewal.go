@@ -18,7 +18,9 @@ const (
 	ToSpread                 // like ToConfirm, but all nodes must grant
 )
 
-// Renewal makes a round that renews the lock on all nodes. The keys normally get a TTL from now, and with ToExtend a whole lease. ToConfirm and ToSpread must not prolong a fixed lease, so they ask only for its rest. ToSpread copies the lock to all nodes before a handoff.
+// Renewal makes a round that renews the lock on all nodes. The keys normally get a TTL from now,
+// and with ToExtend a whole lease. ToConfirm and ToSpread must not prolong a fixed lease, so they
+// ask only for its rest. ToSpread copies the lock to all nodes before a handoff.
 func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -38,7 +40,9 @@ func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
 	return r
 }
 
-// newRenewal makes a round that sets the keys' expiry to ttl, or to the time left of a lease above the restart guard or of WithOnce's minimum hold, if that is longer. Once only a minimum hold is left, the expiry is the rest of the hold.
+// newRenewal makes a round that sets the keys' expiry to ttl, or to the time left of a lease above
+// the restart guard or of WithOnce's minimum hold, if that is longer. Once only a minimum hold is
+// left, the expiry is the rest of the hold.
 func newRenewal(a *Acquisition, ttl time.Duration) *Round {
 	if a.proof.hold() != holdNotBegun {
 		return newHoldRound(a)
@@ -50,7 +54,8 @@ func newRenewal(a *Acquisition, ttl time.Duration) *Round {
 	return newRound(modes[a.Mode].renew, a, max(ttl, a.proof.lifetime().left(now)))
 }
 
-// newTopUp makes a round that gives the rest of a fixed lease to the nodes that lack the keys; nil if the lease is over. Such a lease gets no regular renewal that would set them.
+// newTopUp makes a round that gives the rest of a fixed lease to the nodes that lack the keys; nil
+// if the lease is over. Such a lease gets no regular renewal that would set them.
 func newTopUp(a *Acquisition, now clock.Instant) *Round {
 	confirmed := a.proof.confirmedAt
 	left := remaining(a.proof.TTL, confirmed, now)
@@ -87,7 +92,9 @@ const (
 	TransitUnanswered                       // in transit: too few nodes have answered
 )
 
-// FinishRenewal applies the verdict of a renewal. A refusal ends the lock. A lack of answers does not: the renewal is retried until the deadline. abandoned means that the caller has stopped waiting for the verdict.
+// FinishRenewal applies the verdict of a renewal. A refusal ends the lock. A lack of answers does
+// not: the renewal is retried until the deadline. abandoned means that the caller has stopped
+// waiting for the verdict.
 func (r *Round) FinishRenewal(abandoned bool) (result RenewalResult, e Effects) {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -103,7 +110,8 @@ func (r *Round) FinishRenewal(abandoned bool) (result RenewalResult, e Effects) 
 	return result, e
 }
 
-// judgeRenewal returns what a decided renewal means for the lock, and the Loss if the lock must now end. Between Handoff and Adopt, a refusal is no loss: a successful Adopt causes one.
+// judgeRenewal returns what a decided renewal means for the lock, and the Loss if the lock must now
+// end. Between Handoff and Adopt, a refusal is no loss: a successful Adopt causes one.
 func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
 	a := r.Acquisition
 	switch {
@@ -116,7 +124,8 @@ func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
 	case r.isSuperseded() && r.verdict != Refused:
 		return RenewalResult{Outcome: Superseded}, nil
 	case r.verdict == Won && a.seenLoss != nil:
-		// Won only with keys that an earlier round set again. That round found the lock lost, but its caller has yet to run.
+		// Won only with keys that an earlier round set again. That round found the lock lost, but
+		// its caller has yet to run.
 		return RenewalResult{Outcome: Ended}, a.seenLoss
 	case r.verdict == Won:
 		if r.Op == protocol.Hold {
@@ -143,7 +152,8 @@ func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
 	return failed, newLoss(a, loss)
 }
 
-// ExtendLease prolongs a long lease to the expiry that a majority has confirmed in this round. It returns false if the lock has ended.
+// ExtendLease prolongs a long lease to the expiry that a majority has confirmed in this round. It
+// returns false if the lock has ended.
 func (r *Round) ExtendLease() bool {
 	a := r.Acquisition
 	a.mu.Lock()

@@ -9,11 +9,15 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// ExtendFor changes the TTL of a held lease. A confirmation must still mean "the node has our keys for one TTL from then". Three steps keep this true:
+// ExtendFor changes the TTL of a held lease. A confirmation must still mean "the node has our keys
+// for one TTL from then". Three steps keep this true:
 //
-//  1. When the TTL grows, all confirmations are backdated by the difference, so that their ends do not move. When the TTL shrinks, the deadline moves earlier.
+//  1. When the TTL grows, all confirmations are backdated by the difference, so that their ends do
+//     not move. When the TTL shrinks, the deadline moves earlier.
 //  2. The answer to a request for less than the present TTL is backdated likewise.
-//  3. A "cut", a request that shortens the expiry, may be applied after a later request. While this is possible, the node cannot confirm a longer TTL. An answer to the cut ends the risk, because the script applies each cut only once.
+//  3. A "cut", a request that shortens the expiry, may be applied after a later request. While this
+//     is possible, the node cannot confirm a longer TTL. An answer to the cut ends the risk,
+//     because the script applies each cut only once.
 
 // resizing is what a lease remembers once its terms have changed.
 type resizing struct {
@@ -32,7 +36,10 @@ type cuts struct {
 
 const reasonCut = reason.Text("it may still apply an earlier ExtendFor for a shorter time: try again in a few seconds")
 
-// Resize changes the duration of a held lease for ExtendFor, and returns a round that sets the new expiry on the nodes. It does nothing if the handle or the lock has ended, or if choose returns an error. choose computes the new terms from the present terms and the rest of the minimum hold, and runs with the mutex held.
+// Resize changes the duration of a held lease for ExtendFor, and returns a round that sets the new
+// expiry on the nodes. It does nothing if the handle or the lock has ended, or if choose returns an
+// error. choose computes the new terms from the present terms and the rest of the minimum hold, and
+// runs with the mutex held.
 func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (Effects, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -56,7 +63,9 @@ func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, 
 // resized returns the state of ExtendFor; nil while a lease has its original terms.
 func (p *proof) resized() *resizing { return p.long.orZero().resizing }
 
-// changeTerms installs the new terms of ExtendFor. If the TTL grows, the nodes' confirmations are backdated, so that their ends do not move. The deadline stays or moves earlier: a longer lease begins only when a majority has confirmed it.
+// changeTerms installs the new terms of ExtendFor. If the TTL grows, the nodes' confirmations are
+// backdated, so that their ends do not move. The deadline stays or moves earlier: a longer lease
+// begins only when a majority has confirmed it.
 func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	if p.resized() == nil {
 		p.long = cmp.Or(p.long, &longKeys{})
@@ -67,7 +76,8 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	trusted := p.validityLeft(now)
 	p.long.lifetime = Span{now, min(cmp.Or(p.lifetime().left(now), trusted), t.LongLease)}
 	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
-	// Keep the order of refilledAt and confirmedAt, which is all that weigh uses, and let the next confirmation come after the refill.
+	// Keep the order of refilledAt and confirmedAt, which is all that weigh uses, and let the next
+	// confirmation come after the refill.
 	p.refilledAt = min(p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)), now.Mono.Add(time.Nanosecond))
 	for i := range p.grants {
 		p.grants[i].confirmedAt = p.grants[i].confirmedAt.Earlier(max(0, t.TTL-p.TTL))
@@ -75,7 +85,9 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	p.Terms, p.confirmedAt = t, confirmedAt
 }
 
-// backdate returns the instant from which a grant counts for one TTL. This is normally from. After ExtendFor, a request may have asked for less than the present TTL, so its grant counts from earlier.
+// backdate returns the instant from which a grant counts for one TTL. This is normally from. After
+// ExtendFor, a request may have asked for less than the present TTL, so its grant counts from
+// earlier.
 func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clock.Instant {
 	if p.resized() == nil {
 		return from
@@ -83,7 +95,8 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	return clock.Earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
 }
 
-// noteCut records that a request that shortens the expiry (a cut) is about to be sent to all nodes. It returns the serial number by which the nodes apply the cut only once.
+// noteCut records that a request that shortens the expiry (a cut) is about to be sent to all nodes.
+// It returns the serial number by which the nodes apply the cut only once.
 func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	for i := range s.cuts {
 		c := &s.cuts[i]
@@ -94,9 +107,13 @@ func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	return s.serial
 }
 
-// discount turns the grant v into a failure if the node may still apply an earlier request that shortens the expiry (a cut) below the present TTL. Otherwise we would rely on a long expiry that the node then shortens.
+// discount turns the grant v into a failure if the node may still apply an earlier request that
+// shortens the expiry (a cut) below the present TTL. Otherwise we would rely on a long expiry that
+// the node then shortens.
 //
-// A cut that got no answer can be applied until lastSecond on the server's clock, so an answer from a later second proves that the cut never will be. Cuts are stored by node, but follow their server to another node.
+// A cut that got no answer can be applied until lastSecond on the server's clock, so an answer from
+// a later second proves that the cut never will be. Cuts are stored by node, but follow their
+// server to another node.
 func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {
 	own := &s.cuts[v.Node]
 	if op == protocol.Shorten {

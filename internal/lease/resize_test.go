@@ -106,7 +106,8 @@ func TestARefusedResizeKeepsTheTerms(t *testing.T) {
 	}
 }
 
-// An instant that was dated back over a suspend is before another on the monotonic clock, and after it on the boot clock.
+// An instant that was dated back over a suspend is before another on the monotonic clock, and after
+// it on the boot clock.
 func TestASuspendDoesNotMisorderBackdatedConfirmations(t *testing.T) {
 	beforeSuspend, now := clock.At(10*sec), clock.Instant{Mono: clock.Mono(11 * sec), Boot: 31 * sec}
 	backdated := now.Earlier(5 * sec)

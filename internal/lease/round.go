@@ -10,9 +10,12 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Round is one request to all nodes at once. The sender calls Sending before each node's request leaves, and Answered once for each node for which Asks is true.
+// Round is one request to all nodes at once. The sender calls Sending before each node's request
+// leaves, and Answered once for each node for which Asks is true.
 //
-// A node that times out counts as silent, and the round is decided without it. The server may still apply the request, so the node stays in doubt, and gets a release when the lock ends, whatever it answers later.
+// A node that times out counts as silent, and the round is decided without it. The server may still
+// apply the request, so the node stays in doubt, and gets a release when the lock ends, whatever it
+// answers later.
 type Round struct {
 	protocol.Question               // read-only once the first request has left
 	Acquisition       *Acquisition  // this group is read-only once the round is sent
@@ -37,12 +40,16 @@ type Round struct {
 	outstanding int // requests without an answer
 }
 
-// longestBackstop limits how long a round waits for a node that neither answers nor reports a timeout.
+// longestBackstop limits how long a round waits for a node that neither answers nor reports a
+// timeout.
 const longestBackstop = 30 * time.Second
 
-// newRound makes a round for all nodes. ttl is the expiry to set or, for a release, the longest expiry that the keys may have.
+// newRound makes a round for all nodes. ttl is the expiry to set or, for a release, the longest
+// expiry that the keys may have.
 //
-// A round that may set the keys also raises the nodes' counters to the lock's fencing token, which restores lost counters. A token that is years ahead of the clocks is left out, because it would again damage counters that an operator has just repaired.
+// A round that may set the keys also raises the nodes' counters to the lock's fencing token, which
+// restores lost counters. A token that is years ahead of the clocks is left out, because it would
+// again damage counters that an operator has just repaired.
 func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
 	env := a.env
 	r, votes := newPerNode[Round, Ballot](env.N)
@@ -75,7 +82,8 @@ func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
 	return r
 }
 
-// forCaller gives a new round the channel on which a caller waits for its verdict, and returns the round.
+// forCaller gives a new round the channel on which a caller waits for its verdict, and returns the
+// round.
 func (r *Round) forCaller() *Round {
 	r.Done = make(chan struct{})
 	return r
@@ -104,7 +112,10 @@ func (r *Round) NeedsAll() bool {
 	return r.verdict == Undecided && r.tally.nodes-r.tally.silent <= r.tally.need
 }
 
-// Sending returns whether the request for node i may leave now. A request that may create the keys is dropped if the lock has ended, the acquire's validity is used up, or a minimum hold has replaced the renewal (isSuperseded). Otherwise its node is marked for a later release. Both happen under one mutex, so no request can slip out after the release.
+// Sending returns whether the request for node i may leave now. A request that may create the keys
+// is dropped if the lock has ended, the acquire's validity is used up, or a minimum hold has
+// replaced the renewal (isSuperseded). Otherwise its node is marked for a later release. Both
+// happen under one mutex, so no request can slip out after the release.
 //
 // An acquire's first request starts the validity, and fixes the proposed fencing token.
 func (r *Round) Sending(i int, now clock.Instant) bool {
@@ -132,9 +143,13 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 	return true
 }
 
-// Expire counts the nodes that have not answered in time as silent. It returns the delay until the next call, which is at most a node timeout, because requests may still be unsent.
+// Expire counts the nodes that have not answered in time as silent. It returns the delay until the
+// next call, which is at most a node timeout, because requests may still be unsent.
 //
-// Timeouts are the transport's job, because only the transport can tell a silent server from an unread answer. Expire is a backstop for two cases: a user-supplied connection hangs, or a short TTL has cut the round's timeout below the transport's. In the second case Expire still waits for the transport to find the node late, unless the round's timeout is below BaseTimeout.
+// Timeouts are the transport's job, because only the transport can tell a silent server from an
+// unread answer. Expire is a backstop for two cases: a user-supplied connection hangs, or a short
+// TTL has cut the round's timeout below the transport's. In the second case Expire still waits for
+// the transport to find the node late, unless the round's timeout is below BaseTimeout.
 func (r *Round) Expire() (next time.Duration, e Effects) {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -168,7 +183,9 @@ func (r *Round) expire() (next time.Duration, e Effects) {
 	return next, e
 }
 
-// CutOff decides a round without its slowest nodes, after the delay that conclude has set. An Unlock has its quorum already, and is won. A TryLock is refused if its answers still show a split vote.
+// CutOff decides a round without its slowest nodes, after the delay that conclude has set. An
+// Unlock has its quorum already, and is won. A TryLock is refused if its answers still show a split
+// vote.
 func (r *Round) CutOff() Effects {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -188,7 +205,9 @@ func (r *Round) Abandon() {
 	r.decide(r.tally.abandoned())
 }
 
-// count casts node i's vote, unless the round is decided or the node has voted. A late answer to a failed acquire is kept, because it may show a split vote (Contest). In a round from newRaise, a grant counts only if the node can accept the lock's fencing token.
+// count casts node i's vote, unless the round is decided or the node has voted. A late answer to a
+// failed acquire is kept, because it may show a split vote (Contest). In a round from newRaise, a
+// grant counts only if the node can accept the lock's fencing token.
 func (r *Round) count(i int, v protocol.Answer) Effects {
 	a, b := r.Acquisition, &r.votes[i]
 	if r.verdict != Undecided || b.Cast {
@@ -213,21 +232,27 @@ func (r *Round) cast(i int, v protocol.Answer) {
 	r.tally.add(v.Kind)
 }
 
-// conclude decides the round as soon as the tally has a verdict, with five exceptions. No exception grants a lock: they only delay a release, or hasten or delay the failure of an acquire.
+// conclude decides the round as soon as the tally has a verdict, with five exceptions. No exception
+// grants a lock: they only delay a release, or hasten or delay the failure of an acquire.
 func (r *Round) conclude() Effects {
 	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {
 	case r.kind == unlocking && !r.judgeUnlock():
 		// The pending answers may still show that the lock was lost.
 	case v == Undecided && !r.limited && t.granted+t.denied >= t.need && r.isSplitTry():
-		// The first K answers show a split vote, so wait only a quarter longer for the other nodes. The contenders can settle the vote without those nodes, but only if all release their grants at about the same time.
+		// The first K answers show a split vote, so wait only a quarter longer for the other nodes.
+		// The contenders can settle the vote without those nodes, but only if all release their
+		// grants at about the same time.
 		return r.limit(max(ShortestStep, env.Clock.Mono().Sub(r.start.Mono)/4))
 	case v == Refused && t.pending() > 0 && t.granted+t.denied < protocol.Majority(t.nodes) && r.isSplitTry():
 		// A minority can refuse a TryLock, but cannot tell a new holder from a split vote.
 	case v == Refused && t.pending() > 0 && r.awaitsHolder():
 		// The denials so far may all come from keys of abandoned attempts.
 	case v == Won && r.kind == unlocking && env.Polls && r.begun && t.pending() > 0:
-		// The Unlock of a polling pool waits for all nodes, as other libraries do, but at most twice as long as for its quorum. Otherwise a caller that locks again at once would leave the key free on fewer nodes than the clients of those libraries do, and would win most locks.
+		// The Unlock of a polling pool waits for all nodes, as other libraries do, but at most
+		// twice as long as for its quorum. Otherwise a caller that locks again at once would leave
+		// the key free on fewer nodes than the clients of those libraries do, and would win most
+		// locks.
 		return r.limit(env.Clock.Mono().Sub(r.start.Mono))
 	case v != Undecided:
 		return r.decide(v)

@@ -22,7 +22,8 @@ func (p *renewalPlan) begin(at clock.Mono) { p.at, p.onlyTopUp = at, true }
 // set plans a renewal, whether or not all nodes have the lock.
 func (p *renewalPlan) set(at clock.Mono) { p.at, p.onlyTopUp = at, false }
 
-// advance brings the next renewal forward to at, if that is earlier. A renewal in flight finishes first.
+// advance brings the next renewal forward to at, if that is earlier. A renewal in flight finishes
+// first.
 func (p *renewalPlan) advance(at clock.Mono) { p.at = min(p.at, at) }
 
 // nextRenewal returns when to renew a lock that was confirmed at the given time: an interval later,
@@ -35,12 +36,19 @@ func (a *Acquisition) nextRenewal(confirmed clock.Mono) clock.Mono {
 	return confirmed.Add(interval - rand.N(interval/8+1))
 }
 
-// maxEarlyRenewals limits the renewals per second that a shortened renewalInterval may cause. This rate costs the server a tenth of a core. Without a limit, a pool with very many locks would overload a server that copes at the usual interval.
+// maxEarlyRenewals limits the renewals per second that a shortened renewalInterval may cause. This
+// rate costs the server a tenth of a core. Without a limit, a pool with very many locks would
+// overload a server that copes at the usual interval.
 const maxEarlyRenewals = 20_000
 
-// renewalInterval returns a third of the TTL, or as little as a tenth for a single node that may fail over.
+// renewalInterval returns a third of the TTL, or as little as a tenth for a single node that may
+// fail over.
 //
-// A single node keeps a lock through its failover only if the new master renews the lock while more than the failover time F is left of the last confirmation (mayBridge). So the older the confirmation, the less time the failover may take: with default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. This limit does not apply once only a minimum hold is left.
+// A single node keeps a lock through its failover only if the new master renews the lock while more
+// than the failover time F is left of the last confirmation (mayBridge). So the older the
+// confirmation, the less time the failover may take: with default settings, a third leaves 4.5 s
+// and a tenth 11.5 s, and Sentinels need 6 to 8 s. This limit does not apply once only a minimum
+// hold is left.
 func (p *proof) renewalInterval(env *Env) time.Duration {
 	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
 		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
@@ -57,7 +65,9 @@ func nextTry(t *Terms, now clock.Mono) clock.Mono {
 // Entry returns the lock's entry in the watchdog's agenda.
 func (a *Acquisition) Entry() *agenda.Entry { return &a.entry }
 
-// NextDue returns when the watchdog must next attend to the lock: the earliest of the next renewal, the timeout of a renewal in flight, the start of WithGrace, the deadline, and the end of the minimum hold if no handle is left.
+// NextDue returns when the watchdog must next attend to the lock: the earliest of the next renewal,
+// the timeout of a renewal in flight, the start of WithGrace, the deadline, and the end of the
+// minimum hold if no handle is left.
 func (a *Acquisition) NextDue() agenda.Due {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,9 +96,12 @@ func (a *Acquisition) NextDue() agenda.Due {
 	return agenda.Due{At: at, TTL: p.TTL, Serial: a.plan.serial}
 }
 
-// Attend begins a held lock's renewal if it is due within slack, or checks the renewal in flight for timeouts.
+// Attend begins a held lock's renewal if it is due within slack, or checks the renewal in flight
+// for timeouts.
 //
-// The first check comes a node timeout after the acquire. If all nodes have the lock, nothing is sent until the first regular renewal. Otherwise the missing keys are set at once, so that the lock survives more node failures.
+// The first check comes a node timeout after the acquire. If all nodes have the lock, nothing is
+// sent until the first regular renewal. Otherwise the missing keys are set at once, so that the
+// lock survives more node failures.
 func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -115,7 +128,9 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	return Effects{}
 }
 
-// planNext plans the renewal that follows r, a round from Attend: an interval after r's start if r succeeded, and otherwise soon. An earlier time that was planned meanwhile, as by RenewToBridge, stays.
+// planNext plans the renewal that follows r, a round from Attend: an interval after r's start if r
+// succeeded, and otherwise soon. An earlier time that was planned meanwhile, as by RenewToBridge,
+// stays.
 func (a *Acquisition) planNext(r *Round, succeeded bool) {
 	next := a.nextRenewal(r.start.Mono)
 	if !succeeded {
@@ -135,7 +150,8 @@ func (a *Acquisition) PlanRetry() Effects {
 
 func (a *Acquisition) planRetry() { a.plan.set(nextTry(a.proof.Terms, a.env.Clock.Mono())) }
 
-// PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half its validity. It always reschedules, because the jump has moved the lock's other due times, too.
+// PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half
+// its validity. It always reschedules, because the jump has moved the lock's other due times, too.
 func (a *Acquisition) PlanAfterJump() Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()

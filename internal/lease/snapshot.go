@@ -31,7 +31,8 @@ func (a *Acquisition) snapshot(now clock.Instant, holding int) Snapshot {
 	}
 }
 
-// Gauges returns the lock's part in the pool's statistics: its age, if it is held and has a handle, and whether a node lacks the keys or a vote.
+// Gauges returns the lock's part in the pool's statistics: its age, if it is held and has a handle,
+// and whether a node lacks the keys or a vote.
 func (a *Acquisition) Gauges() (inUseFor time.Duration, degraded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -42,7 +43,8 @@ func (a *Acquisition) Gauges() (inUseFor time.Duration, degraded bool) {
 	return inUseFor, a.expectsAllNodes() && a.proof.holding(now, a.env.Voters.Votes) < a.env.N
 }
 
-// margin returns how many of the g nodes that hold a lock may silently lose the keys without letting another client get need grants from n nodes.
+// margin returns how many of the g nodes that hold a lock may silently lose the keys without
+// letting another client get need grants from n nodes.
 func margin(g, need, n int) int {
 	return max(0, g+need-n-1)
 }
@@ -62,7 +64,8 @@ const (
 	Restored                       // the lock is on all nodes again
 )
 
-// CheckCoverage returns whether, since the last call, the lock has come to be on fewer nodes or on all nodes again. With a change, it also returns the snapshot for the event.
+// CheckCoverage returns whether, since the last call, the lock has come to be on fewer nodes or on
+// all nodes again. With a change, it also returns the snapshot for the event.
 func (a *Acquisition) CheckCoverage() (CoverageChange, Snapshot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -29,7 +29,8 @@ type Terms struct {
 	Validity time.Duration // the TTL less the drift allowance
 	MaxHold  time.Duration // 0: no limit
 
-	// For WithLease. A lease up to the restart guard is "fixed": the watchdog never renews it. A lease above the guard is "long": it is renewed until its end.
+	// For WithLease. A lease up to the restart guard is "fixed": the watchdog never renews it. A
+	// lease above the guard is "long": it is renewed until its end.
 	Fixed        bool
 	LongLease    time.Duration // the duration of a long lease, or 0
 	ConfirmedFor time.Duration // a long lease's TTL: how long a confirmation is trusted
@@ -59,7 +60,8 @@ type Policy struct {
 // Names is what a lock covers: its resources, sorted, and then the key of each. It is read-only.
 type Names []string
 
-// NewNames takes ownership of a sorted list of resources. Each resource becomes a substring of its key, so that a lock stores the bytes only once.
+// NewNames takes ownership of a sorted list of resources. Each resource becomes a substring of its
+// key, so that a lock stores the bytes only once.
 func NewNames(resources []string, keyspace protocol.Keyspace) Names {
 	n := Names(slices.Grow(resources, len(resources)))
 	for i, resource := range resources {
@@ -76,7 +78,8 @@ func (n Names) Resources() []string { return slices.Clip(n[:len(n)/2]) }
 // Keys returns the key of each resource.
 func (n Names) Keys() []string { return slices.Clip(n[len(n)/2:]) }
 
-// Stored returns the resource names that the nodes know. They differ from Resources for a semaphore, whose callers know only the semaphore's name and not the permit's.
+// Stored returns the resource names that the nodes know. They differ from Resources for a
+// semaphore, whose callers know only the semaphore's name and not the permit's.
 func (n Names) Stored(keyspace protocol.Keyspace) []string {
 	if first := n.Keys()[0][len(keyspace):]; len(first) != len(n[0]) {
 		return []string{first}

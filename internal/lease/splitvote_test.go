@@ -15,7 +15,8 @@ func tokenAt(letter string, ms int) string {
 	return fmt.Sprint(strings.Repeat(letter, protocol.TokenBitsLen), " ", ms)
 }
 
-// contestOf has a character for each node: + granted, ? pending, 0 never asked, - silent, and else the owner of the key.
+// contestOf has a character for each node: + granted, ? pending, 0 never asked, - silent, and else
+// the owner of the key.
 func contestOf(need int, nodes string) Contest {
 	owners := map[rune]string{
 		// A to D are recent.
@@ -95,7 +96,8 @@ func TestOnlyNewRivalsOnAllNodesAreAChangeOfHands(t *testing.T) {
 	require.False(t, before.HasChangedHands(Contest{}))
 }
 
-// A new pool dates its token by the first clocks that it has read, and may know a later one when the answers come.
+// A new pool dates its token by the first clocks that it has read, and may know a later one when
+// the answers come.
 func TestARivalAsYoungAsOurOwnTokenSplitsTheVote(t *testing.T) {
 	dated := time.Now().Add(-time.Second)
 	r := newPool().acquire(usual(), token.New(dated, "we"))

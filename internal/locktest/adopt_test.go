@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// cutOffInItsTry has a pool take the keys of a string without learning of it. It gives them back once reconnect is called.
+// cutOffInItsTry has a pool take the keys of a string without learning of it. It gives them back
+// once reconnect is called.
 func cutOffInItsTry(t *testing.T, ps Peers, text string) (reconnect func()) {
 	t.Helper()
 	var links Peers // to the same servers, with faults of their own

@@ -33,7 +33,8 @@ func TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects(t *testi
 	}
 }
 
-// Some hosts of functions stop a process's clocks between requests, so the nodes' clocks seem to jump.
+// Some hosts of functions stop a process's clocks between requests, so the nodes' clocks seem to
+// jump.
 func TestTheAdviceWorksOnAHostThatStopsTheClockBetweenRequests(t *testing.T) {
 	const advice = "use a pool for each request, or WithBestEffort and another WithKeyPrefix"
 	for _, n := range []int{1, 3} {

@@ -109,7 +109,8 @@ func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
 	})
 }
 
-// However long the dial timeout, a node is back soon after the network is: what was sent before that may be lost.
+// However long the dial timeout, a node is back soon after the network is: what was sent before
+// that may be lost.
 func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var outage atomic.Bool
@@ -284,7 +285,8 @@ func TestAnInspectionsDialDoesNotKeepANodeAway(t *testing.T) {
 	})
 }
 
-// tunnel is a connection that knows no deadlines. Where it refuses them, as one of SSH does, closing it ends nothing that hangs in it.
+// tunnel is a connection that knows no deadlines. Where it refuses them, as one of SSH does,
+// closing it ends nothing that hangs in it.
 type tunnel struct {
 	net.Conn
 	refuses error     // what it says to a deadline

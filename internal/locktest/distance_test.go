@@ -46,7 +46,8 @@ func TestAnAcquireThatIsSentAgainAfterASlowHandshakeSucceeds(t *testing.T) {
 	})
 }
 
-// The counters differ, so the fencing token needs a second round, in which a node must not be in doubt.
+// The counters differ, so the fencing token needs a second round, in which a node must not be in
+// doubt.
 func TestAnAcquireThatIsSentAgainSucceedsWithoutASpareNode(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithQuorum(All))

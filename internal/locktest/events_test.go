@@ -185,7 +185,8 @@ func TestStatsCountTheLocksThatANodeLacks(t *testing.T) {
 	})
 }
 
-// A renewal is the first to find the connection cut, and waits to be sent again while the node is given up.
+// A renewal is the first to find the connection cut, and waits to be sent again while the node is
+// given up.
 func TestALostNodeIsReportedBeforeTheLocksThatItDegrades(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		told := make(chan string, 8)

@@ -47,7 +47,8 @@ func TestAFenceIsCarriedByTheNodesThatGranted(t *testing.T) {
 	})
 }
 
-// Nodes 4 and 5 are away, so node 1, which is ahead, has to be counted: the others are raised to its answer.
+// Nodes 4 and 5 are away, so node 1, which is ahead, has to be counted: the others are raised to
+// its answer.
 func TestAnswersThatDifferAreRaisedToTheHighestCounted(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
@@ -91,7 +92,8 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 	})
 }
 
-// The first two answers choose the fence. Then one of these nodes fails, and the third has answered more than that.
+// The first two answers choose the fence. Then one of these nodes fails, and the third has answered
+// more than that.
 func TestANodeThatFailsWhileTheFenceIsRaisedFailsNoCall(t *testing.T) {
 	for _, call := range []string{"TryLock", "Lock", "WithMaxWait", "Adopt"} {
 		runOnPeers(t, call, 3, func(t *testing.T, ps Peers) {
@@ -133,7 +135,8 @@ func TestALimitedWaitDoesNotReportTheFailedRaiseOfTheCallBeforeIt(t *testing.T) 
 	}
 }
 
-// failTheRaise makes the next fence of "a" too low, and lets the fastest of three nodes refuse to raise it. It returns the highest counter.
+// failTheRaise makes the next fence of "a" too low, and lets the fastest of three nodes refuse to
+// raise it. It returns the highest counter.
 func failTheRaise(ps Peers) uint64 {
 	synctest.Wait()
 	ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
@@ -170,7 +173,8 @@ func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 	})
 }
 
-// The same for several resources, while another node denies them: the call waits for one of those, whichever the node had no name for.
+// The same for several resources, while another node denies them: the call waits for one of those,
+// whichever the node had no name for.
 func TestACallForSeveralOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 	onSlowPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
@@ -210,8 +214,8 @@ func TestACounterYearsAheadDoesNotCount(t *testing.T) {
 	})
 }
 
-// The nearest of a new pool's nodes answers first. What it says must not become the fence, nor what the pool proposes
-// from then on: that would be stored everywhere, and lock everybody out.
+// The nearest of a new pool's nodes answers first. What it says must not become the fence, nor what
+// the pool proposes from then on: that would be stored everywhere, and lock everybody out.
 func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		lockAndUnlock(t, testPool(t, ps), "r")
@@ -227,7 +231,8 @@ func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
 	})
 }
 
-// A new pool proposes, too: otherwise a counter that was lost would be all that orders its first fence.
+// A new pool proposes, too: otherwise a counter that was lost would be all that orders its first
+// fence.
 func TestTheFirstFenceOfANewPoolIsTheNodesTime(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		now := time.Now().UnixMicro()
@@ -256,7 +261,8 @@ func TestALockOfSeveralResourcesHasOneFenceAboveAll(t *testing.T) {
 	})
 }
 
-// A node that was away gets the lock later, and with it the fence: or its next owner could get a lower one there.
+// A node that was away gets the lock later, and with it the fence: or its next owner could get a
+// lower one there.
 func TestToppedUpNodesAreRaisedToTheFence(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
@@ -270,8 +276,8 @@ func TestToppedUpNodesAreRaisedToTheFence(t *testing.T) {
 	})
 }
 
-// The reply to the acquire is lost, and the resent one finds the key ours. Whether the first got as far as its counter,
-// nobody knows: so it is a fence of its own, and no owner before has it.
+// The reply to the acquire is lost, and the resent one finds the key ours. Whether the first got as
+// far as its counter, nobody knows: so it is a fence of its own, and no owner before has it.
 func TestAResentAcquireGetsAFenceOfItsOwn(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
@@ -328,7 +334,8 @@ func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 	}
 }
 
-// The last fences are on a node that lost its counters and on one that is away, and no clock has reached them yet.
+// The last fences are on a node that lost its counters and on one that is away, and no clock has
+// reached them yet.
 func TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 3 * time.Hour} {
 		onPeers(t, 3, func(t *testing.T, ps Peers) {

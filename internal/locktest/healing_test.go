@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// For a pool's first node timeout, a node that hangs looks like a distant one that may need healing.
+// For a pool's first node timeout, a node that hangs looks like a distant one that may need
+// healing.
 func TestANodeThatHangsDelaysCloseOnlyInThePoolsFirstNodeTimeout(t *testing.T) {
 	const nodeTimeout = 250 * time.Millisecond
 	for restarted := range 2 {

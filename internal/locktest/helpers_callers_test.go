@@ -22,7 +22,8 @@ func waitFor(t *testing.T, p *Pool) {
 	t.Cleanup(func() { cancel(); call.Wait() })
 }
 
-// waitsFor has other wait for what l holds, unlocks l after a second, and says how long it then took other.
+// waitsFor has other wait for what l holds, unlocks l after a second, and says how long it then
+// took other.
 func waitsFor(t *testing.T, l *Lock, other *Pool, opts ...LockOption) time.Duration {
 	t.Helper()
 	later(t, l, time.Second)
@@ -56,7 +57,8 @@ func inLine(t *testing.T, p *Pool, n int) {
 	require.Equal(t, n, p.Stats().Waiting)
 }
 
-// arrivals starts fair calls one after the other, and records the order in which they get their locks.
+// arrivals starts fair calls one after the other, and records the order in which they get their
+// locks.
 type arrivals struct {
 	t     *testing.T
 	gap   time.Duration // after each arrival
@@ -94,7 +96,8 @@ func (a *arrivals) requireInOrder() {
 	require.True(a.t, slices.IsSorted(a.served), "served out of order: %v", a.served)
 }
 
-// winnersOf lets all pools try at one instant, and counts those that succeed. The others must get ErrHeld.
+// winnersOf lets all pools try at one instant, and counts those that succeed. The others must get
+// ErrHeld.
 func winnersOf(t *testing.T, pools []*Pool, try func(i int, p *Pool) error) (winners int) {
 	t.Helper()
 	errs := make([]error, len(pools))
@@ -113,7 +116,8 @@ func winnersOf(t *testing.T, pools []*Pool, try func(i int, p *Pool) error) (win
 	return winners
 }
 
-// loop locks and unlocks a resource until ctx ends, and says how often, and how long the longest wait was.
+// loop locks and unlocks a resource until ctx ends, and says how often, and how long the longest
+// wait was.
 func loop(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, opts ...LockOption) (n int, longest time.Duration) {
 	for ctx.Err() == nil {
 		began := time.Now()

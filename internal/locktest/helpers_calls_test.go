@@ -115,7 +115,8 @@ func oneShot(p *Pool) error {
 	return unlocked(p.TryLock(bg, "a"))
 }
 
-// occupyNodes takes a lock of so many keys that a near node gets no other request before it has answered.
+// occupyNodes takes a lock of so many keys that a near node gets no other request before it has
+// answered.
 func occupyNodes(p *Pool) error {
 	_, err := p.TryMultiLock(bg, strings.Split("BCDEFGHIJKLMNOPQRSTUVWXYZ", ""))
 	return err
@@ -178,7 +179,8 @@ const shortestPoll, longestPoll = 50 * time.Millisecond, 250 * time.Millisecond
 
 var polling = WithPolling(shortestPoll, longestPoll)
 
-// limits end before a new pool has connected to nodes that are 100 ms away, in its first round, or after it.
+// limits end before a new pool has connected to nodes that are 100 ms away, in its first round, or
+// after it.
 var limits = []time.Duration{0, 1, 200 * time.Millisecond, 350 * time.Millisecond, 450 * time.Millisecond, 550 * time.Millisecond}
 
 // assertGaveUp checks the error of a call that has reached WithMaxWait.

@@ -54,7 +54,8 @@ func closedAtTheEnd(t *testing.T, c redis.UniversalClient) redis.UniversalClient
 	return c
 }
 
-// newFailoverClient calls redis.NewFailoverClient outside of virtual time: v9.21 looks a name up, which package net cannot do there.
+// newFailoverClient calls redis.NewFailoverClient outside of virtual time: v9.21 looks a name up,
+// which package net cannot do there.
 var newFailoverClient = func() func(*redis.FailoverOptions) *redis.Client {
 	options, clients := make(chan *redis.FailoverOptions), make(chan *redis.Client)
 	go func() { // ends with the process
@@ -151,7 +152,8 @@ func (c recorded) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// connect lets a pool connect by options with these fields. It returns what the master's connection for requests and the Sentinel have got.
+// connect lets a pool connect by options with these fields. It returns what the master's connection
+// for requests and the Sentinel have got.
 func (k clientKind) connect(t *testing.T, fs fields) (toMaster, toSentinel string) {
 	x := NewPeer(t, 0)
 	addr, dial, servers := x.Name, x.Dial, Peers{x}

@@ -19,7 +19,8 @@ func profileEveryAllocation(t *testing.T) {
 	t.Cleanup(func() { runtime.MemProfileRate = rate })
 }
 
-// footprintOf sums what some packages of this module have allocated, by themselves or through other modules.
+// footprintOf sums what some packages of this module have allocated, by themselves or through other
+// modules.
 func footprintOf(counts func(pkg string) bool) (sum footprint) {
 	for range 3 { // the profile lags by two collections
 		runtime.GC()
@@ -57,7 +58,8 @@ func innermostPackage(stack []uintptr) (pkg string, ok bool) {
 	return pkg, ok
 }
 
-// mayBelongToALock leaves out the test, the fake servers, and the buffers that a pool has for each node.
+// mayBelongToALock leaves out the test, the fake servers, and the buffers that a pool has for each
+// node.
 func mayBelongToALock(pkg string) bool {
 	return !slices.Contains([]string{"/internal/locktest", "/internal/testkit/fakepool", "/internal/testkit/peer", "/internal/resp",
 		"/internal/node", "/internal/node/dial", "/internal/node/wire", "/internal/voters"}, pkg)

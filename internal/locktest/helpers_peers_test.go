@@ -113,7 +113,8 @@ func (ps Peers) startWaiting() {
 	time.Sleep(3 * time.Second)
 }
 
-// moveClocks steps the peers' clocks at once. To a pool, that looks like a pause of its own machine.
+// moveClocks steps the peers' clocks at once. To a pool, that looks like a pause of its own
+// machine.
 func moveClocks(ps Peers, d time.Duration) {
 	synctest.Wait()
 	for _, x := range ps {
@@ -121,7 +122,8 @@ func moveClocks(ps Peers, d time.Duration) {
 	}
 }
 
-// ourPause has all nodes' clocks go on at one moment: a reading between two of them would show a step of the nodes'.
+// ourPause has all nodes' clocks go on at one moment: a reading between two of them would show a
+// step of the nodes'.
 func ourPause(ps Peers, d time.Duration) {
 	all := func() {
 		for _, x := range ps {
@@ -159,7 +161,8 @@ func owners(ps Peers, key, token string) int {
 	return n
 }
 
-// dropKeys deletes a peer's lock keys. Unlike a flush it leaves the marker, so the peer keeps its vote.
+// dropKeys deletes a peer's lock keys. Unlike a flush it leaves the marker, so the peer keeps its
+// vote.
 func dropKeys(p *peer.Faulty) { p.Do(func() { clear(p.Keys) }) }
 
 // sum adds up a count of all peers.

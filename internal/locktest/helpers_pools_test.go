@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// patient are the options of the few pools that run in real time: a busy machine must not make them time out.
+// patient are the options of the few pools that run in real time: a busy machine must not make them
+// time out.
 var patient = []Option{WithTTL(4 * time.Minute), WithRestartGuard(4 * time.Minute), WithNodeTimeout(time.Minute), WithLogger(nil)}
 
 // impatient makes a short delay a timeout, also of nodes that the quorum needs.
@@ -41,7 +42,8 @@ func newPoolAt(t *testing.T, ps Peers, c *Clock, opts ...Option) *Pool {
 	return fakepool.StartPool(t, New, ClientOptions(ps), c, opts...)
 }
 
-// foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give them their votes.
+// foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give
+// them their votes.
 func foundingPool(t *testing.T, ps Peers, opts ...Option) *Pool {
 	t.Helper()
 	return poolOf(t, ClientOptions(ps), opts...)
@@ -96,7 +98,8 @@ func farPool(t *testing.T, ps Peers, way time.Duration) *Pool {
 	return poolOf(t, all)
 }
 
-// poolAt returns a connected pool with this round-trip time to every node. It has not waited yet, so it has no subscriptions.
+// poolAt returns a connected pool with this round-trip time to every node. It has not waited yet,
+// so it has no subscriptions.
 func poolAt(t *testing.T, ps Peers, roundTrip time.Duration, opts ...Option) *Pool {
 	p := newPoolAway(t, ps, roundTrip, new(Clock), opts...)
 	lockAndUnlock(t, p, "warm-up")
@@ -115,7 +118,8 @@ func newPoolAway(t *testing.T, ps Peers, roundTrip time.Duration, c *Clock, opts
 	return fakepool.StartPool(t, New, nodes, c, opts...)
 }
 
-// zonedPools returns n connected pools. Each node is 2 ms nearer to some of them, so that simultaneous calls split the vote.
+// zonedPools returns n connected pools. Each node is 2 ms nearer to some of them, so that
+// simultaneous calls split the vote.
 func zonedPools(t *testing.T, ps Peers, n int, oneWay time.Duration, opts ...Option) (pools []*Pool) {
 	markFounded(t, ps, opts)
 	t.Cleanup(func() { time.Sleep(time.Second) }) // for the bytes under way

@@ -52,8 +52,8 @@ func (g *group) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return g.now().Dial(ctx, network, addr)
 }
 
-// promote has the name lead to a replica that got all but what is done by lost. The old master goes on for those who are
-// connected to it.
+// promote has the name lead to a replica that got all but what is done by lost. The old master goes
+// on for those who are connected to it.
 func (g *group) promote(lost func(old *peer.Faulty)) (old *peer.Faulty) {
 	old = g.now()
 	replica := NewPeer(g.t, 100)
@@ -67,7 +67,8 @@ func (g *group) promote(lost func(old *peer.Faulty)) (old *peer.Faulty) {
 	return old
 }
 
-// demote makes an old master a replica of the new one, as a Sentinel does: it says so, and takes no writes.
+// demote makes an old master a replica of the new one, as a Sentinel does: it says so, and takes no
+// writes.
 func demote(p *peer.Faulty) {
 	const refusal = "READONLY You can't write against a read only replica."
 	p.Do(func() {
@@ -90,7 +91,8 @@ func groupPool(t *testing.T, gs []*group, opts ...Option) *Pool {
 // healedWithin is the longest time from the end of a slot's fault to its vote.
 const healedWithin = wait + 3*time.Second
 
-// shards is a fake cluster whose masters have a replica each, and the number of votes that its pools take.
+// shards is a fake cluster whose masters have a replica each, and the number of votes that its
+// pools take.
 type shards struct {
 	*peer.Cluster
 	t     *testing.T
@@ -145,7 +147,8 @@ func (c shards) slot(vote int) int {
 // master returns the master of a vote's slot.
 func (c shards) master(vote int) *peer.ClusterNode { return c.Master(c.slot(vote)) }
 
-// bystander returns the master that is so many shards after that of the first slot, if there are three.
+// bystander returns the master that is so many shards after that of the first slot, if there are
+// three.
 func (c shards) bystander(i int) *peer.ClusterNode {
 	return c.Master((c.slot(0) + i*peer.Slots/3) % peer.Slots)
 }
@@ -197,7 +200,8 @@ func (c shards) migrate() *peer.Migration { return c.Migrate(c.slot(0), c.bystan
 
 func isLockOfA(key string) bool { return strings.HasSuffix(key, "}lock:a") }
 
-// contest has rivals try for "a" until they get it, and keep it. It checks that there is one owner at a time, and that fences rise.
+// contest has rivals try for "a" until they get it, and keep it. It checks that there is one owner
+// at a time, and that fences rise.
 type contest struct {
 	t    *testing.T
 	runs sync.WaitGroup

@@ -19,8 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// markFounded makes new peers vote, as if a pool with these options had used them before. It changes nothing unless all of them are new.
-// The marker comes from spare peers, so the test's own see no request, and may have faults already.
+// markFounded makes new peers vote, as if a pool with these options had used them before. It
+// changes nothing unless all of them are new. The marker comes from spare peers, so the test's own
+// see no request, and may have faults already.
 func markFounded(t *testing.T, ps Peers, opts []Option) {
 	t.Helper()
 	const cleared = "redlock/2 cleared"
@@ -142,7 +143,8 @@ func grants(t *testing.T, p *Pool, ps Peers, resource string) (granted []bool) {
 
 const defaultSettings = "redlock/2 n=3 k=2 guard=30000 failover=15000 stripes=1024"
 
-// storedStates are markers and their notes, as a pool of three nodes with the default settings sees them. RUN is the server's run.
+// storedStates are markers and their notes, as a pool of three nodes with the default settings sees
+// them. RUN is the server's run.
 var storedStates = map[string]struct{ marker, note string }{
 	"none":           {},
 	"vote":           {marker: defaultSettings + " run=RUN votes"},
@@ -176,7 +178,8 @@ func hashesOf(ps Peers) (all []map[string]string) {
 	return all
 }
 
-// hdel deletes fields of the state hashes. Without "guard", they are as earlier releases leave them.
+// hdel deletes fields of the state hashes. Without "guard", they are as earlier releases leave
+// them.
 func hdel(ps Peers, fields ...string) {
 	synctest.Wait()
 	for _, field := range fields {

@@ -41,7 +41,8 @@ func TestUnlockFindsAServerUnderItsNewName(t *testing.T) {
 	})
 }
 
-// Node 0 has the release in its queue when it learns that its name no longer leads to node 1's server.
+// Node 0 has the release in its queue when it learns that its name no longer leads to node 1's
+// server.
 func TestAReleaseFollowsAServerThatLeavesItsNode(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		z := newZone(ps)
@@ -87,7 +88,8 @@ func TestPendingReleasesLeaveANodeThatStaysDown(t *testing.T) {
 	})
 }
 
-// Node 0's own server answers a renewal that node 1 was too late for. So only the acquire has reached node 1's server.
+// Node 0's own server answers a renewal that node 1 was too late for. So only the acquire has
+// reached node 1's server.
 func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		z := newZone(ps)
@@ -207,7 +209,8 @@ func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
 	})
 }
 
-// Node 0 has node 1's server, which applies an acquire too late. Then the names are repaired, in either order.
+// Node 0 has node 1's server, which applies an acquire too late. Then the names are repaired, in
+// either order.
 func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
 	for _, other := range []string{"shared", "swapped", "dead"} {
 		for _, order := range [][]int{{0, 1}, {1, 0}} {
@@ -236,7 +239,8 @@ func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
 	}
 }
 
-// The same, but the other nodes grant a lease, which is released only after the repair. Node 0 may stay down.
+// The same, but the other nodes grant a lease, which is released only after the repair. Node 0 may
+// stay down.
 func TestALaterReleaseReachesAServerThatItsNodeHasLeft(t *testing.T) {
 	for _, repaired := range [][]int{{0, 1}, {1}} {
 		runOnPeers(t, fmt.Sprint(repaired), 5, func(t *testing.T, ps Peers) {
@@ -258,7 +262,8 @@ func TestALaterReleaseReachesAServerThatItsNodeHasLeft(t *testing.T) {
 	}
 }
 
-// Node 1 has once reached node 0's server. So it gets that server when node 0 loses it, but it never connects again.
+// Node 1 has once reached node 0's server. So it gets that server when node 0 loses it, but it
+// never connects again.
 func TestPendingReleasesDoNotGoToANodeThatCannotConnect(t *testing.T) {
 	// The phase is that of node 1's dials.
 	for phase := time.Duration(0); phase < defaultNodeTimeout; phase += defaultNodeTimeout / 8 {
@@ -280,7 +285,8 @@ func TestPendingReleasesDoNotGoToANodeThatCannotConnect(t *testing.T) {
 	}
 }
 
-// The acquire gets no answer under the wrong name. Then the server goes to its own node, and the other node to its own server.
+// The acquire gets no answer under the wrong name. Then the server goes to its own node, and the
+// other node to its own server.
 func TestAReleaseFollowsAnAcquireThatGotNoAnswer(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		z, p := misnamedPool(t, ps)
@@ -301,7 +307,8 @@ func TestAReleaseFollowsAnAcquireThatGotNoAnswer(t *testing.T) {
 	})
 }
 
-// Node 0 loses its server after that has run the release. Node 1 then reaches it with the same release.
+// Node 0 loses its server after that has run the release. Node 1 then reaches it with the same
+// release.
 func TestAReleaseThatReachesAServerUnderTwoNamesShowsNoLoss(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		z := newZone(ps)

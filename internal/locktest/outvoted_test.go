@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Of five nodes one is down, two grant and two deny. That is neither a refusal nor an outage: the call is due when those two keys go.
+// Of five nodes one is down, two grant and two deny. That is neither a refusal nor an outage: the
+// call is due when those two keys go.
 
 var waitingCalls = map[string]func(*Pool, ...LockOption) (*Lock, error){
 	"Lock":  func(p *Pool, opts ...LockOption) (*Lock, error) { return p.Lock(bg, "a", opts...) },

@@ -17,7 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// scheduler keeps goroutines waiting for a processor: when they yield, and before they read or write.
+// scheduler keeps goroutines waiting for a processor: when they yield, and before they read or
+// write.
 type scheduler struct{ yields, reads, writes atomic.Int64 }
 
 func standStill(d *atomic.Int64) { time.Sleep(time.Duration(d.Load())) }
@@ -128,7 +129,8 @@ func TestAShortLockOutlastsOurOwnDelay(t *testing.T) {
 	})
 }
 
-// lingeringConn takes leave of its peer when it is closed, as TLS and WebSockets do. That is slow if the peer is silent.
+// lingeringConn takes leave of its peer when it is closed, as TLS and WebSockets do. That is slow
+// if the peer is silent.
 type lingeringConn struct{ net.Conn }
 
 func (c lingeringConn) Close() error {

@@ -145,7 +145,8 @@ func TestALossIsARevocationOnlyIfRivalsStayOut(t *testing.T) {
 	})
 }
 
-// While node 0 connects, the renewal that stores the lease overtakes the acquire, which is then denied because a writer waits.
+// While node 0 connects, the renewal that stores the lease overtakes the acquire, which is then
+// denied because a writer waits.
 func TestAReaderIsReleasedWhereItsAcquireWasDeniedAfterItsRenewal(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		writer, z := warmPool(t, ps), newZone(ps)

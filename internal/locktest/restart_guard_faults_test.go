@@ -26,7 +26,8 @@ func TestABusyMomentDoesNotBeginTheGuardAnew(t *testing.T) {
 	})
 }
 
-// One node forgets; the client that would heal it is cut off from the others at that moment (they are all alive and steady).
+// One node forgets; the client that would heal it is cut off from the others at that moment (they
+// are all alive and steady).
 func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
@@ -89,7 +90,8 @@ func TestANodeThatIsHealedIsNotAskedWithoutEnd(t *testing.T) {
 	})
 }
 
-// A server whose compare-and-set never agrees with what it shows: a proxy that reads from a stale copy.
+// A server whose compare-and-set never agrees with what it shows: a proxy that reads from a stale
+// copy.
 func TestAMarkerThatNeverTakesIsTriedSlowly(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps.delay(time.Millisecond)

@@ -48,7 +48,8 @@ func TestPoolsThatStartTogetherShareAClearedKeyspace(t *testing.T) {
 	})
 }
 
-// Nobody can tell new servers from those that forgot: not even old ones, and not with one of them away.
+// Nobody can tell new servers from those that forgot: not even old ones, and not with one of them
+// away.
 func TestANewKeyspaceWaitsOnceAndSaysSoFirst(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		onPeers(t, n, func(t *testing.T, ps Peers) {
@@ -162,7 +163,8 @@ func TestAFlushUnderALeaseKeepsRivalsOutForAGuard(t *testing.T) {
 	})
 }
 
-// A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A alive.
+// A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A
+// alive.
 func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps, WithTTL(9*time.Second))
@@ -201,7 +203,8 @@ func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
 	})
 }
 
-// The node comes back with a snapshot in which a released lock is held, a held one is missing, and its marker is old.
+// The node comes back with a snapshot in which a released lock is held, a held one is missing, and
+// its marker is old.
 func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)

@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// clientLog is what go-redis writes to stderr by itself. It cannot be asked for the logger that it had.
+// clientLog is what go-redis writes to stderr by itself. It cannot be asked for the logger that it
+// had.
 type clientLog struct {
 	mu   sync.Mutex // guards text
 	text []byte

@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A host may run a process only while it serves a request. A dial then takes longer than the process runs after its reply.
+// A host may run a process only while it serves a request. A dial then takes longer than the
+// process runs after its reply.
 func TestAProcessThatRunsOnlyDuringItsCallsOutlastsAnOutage(t *testing.T) {
 	for _, standstill := range []time.Duration{1500 * time.Millisecond, 7 * time.Second} {
 		for _, nodes := range []int{1, 3} {

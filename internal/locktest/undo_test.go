@@ -121,7 +121,8 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 
 func TestUnlockWithADeadCtx(t *testing.T) { runScenario(t, scenario.UnlockWithCanceledContext) }
 
-// An Extend refills a node that has no vote; what is asked of it later, and refused, does not take the key away.
+// An Extend refills a node that has no vote; what is asked of it later, and refused, does not take
+// the key away.
 func TestALeaseIsReleasedOnANodeThatHasNoVote(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)

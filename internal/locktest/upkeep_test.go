@@ -17,8 +17,8 @@ import (
 
 // These tests count what a pool sends besides its callers' requests.
 
-// sentTotals is what a pool has sent. wholeInfos are the calls of INFO without a section, to which a
-// real server replies with 5 kB.
+// sentTotals is what a pool has sent. wholeInfos are the calls of INFO without a section, to which
+// a real server replies with 5 kB.
 type sentTotals struct{ dials, commands, bytes, wholeInfos atomic.Int64 }
 
 type meteredConn struct {

@@ -34,7 +34,8 @@ func TestAShortLockIsRenewedBesideALongOne(t *testing.T) {
 	})
 }
 
-// The machine is suspended in mid-round. It wakes after the deadline, but before the one that the renewal would set.
+// The machine is suspended in mid-round. It wakes after the deadline, but before the one that the
+// renewal would set.
 func TestARenewalDoesNotReviveAnExpiredLock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps, c := NewPeers(t, 3), &Clock{}

@@ -7,15 +7,17 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// An acquire may be denied for something that this pool has given up, because the server has applied an earlier attempt late, or has missed
-// its release. That is the attempt's token, or an offer to the place that the attempt has left in a queue. No caller must take either for a
-// holder. So the node removes it, and sends the acquire again right behind.
+// An acquire may be denied for something that this pool has given up, because the server has
+// applied an earlier attempt late, or has missed its release. That is the attempt's token, or an
+// offer to the place that the attempt has left in a queue. No caller must take either for a holder.
+// So the node removes it, and sends the acquire again right behind.
 
-// maxOwnDenials is how often one acquire is sent again. A key may have several readers of ours, and a request several keys.
+// maxOwnDenials is how often one acquire is sent again. A key may have several readers of ours, and
+// a request several keys.
 const maxOwnDenials = 3
 
-// askAgain takes a denial, and returns true if the request will be sent again. If that has not helped, as when the server refuses releases,
-// the denial becomes a failure.
+// askAgain takes a denial, and returns true if the request will be sent again. If that has not
+// helped, as when the server refuses releases, the denial becomes a failure.
 func (s *sender) askAgain(a *answer) bool {
 	removal := s.removalOf(a)
 	switch {
@@ -31,7 +33,8 @@ func (s *sender) askAgain(a *answer) bool {
 	return true
 }
 
-// removalOf returns the request that removes what has denied an acquire; nil unless this pool has given that up.
+// removalOf returns the request that removes what has denied an acquire; nil unless this pool has
+// given that up.
 func (s *sender) removalOf(denial *answer) *Request {
 	if !denial.to.Op.Acquires() || denial.Owner == "" {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// wakeup ends the sleep of a node's goroutine. It has room for one signal, so that one sent just before the sleep is not lost.
+// wakeup ends the sleep of a node's goroutine. It has room for one signal, so that one sent just
+// before the sleep is not lost.
 type wakeup chan struct{}
 
 func (w wakeup) signal() {
@@ -16,15 +17,16 @@ func (w wakeup) signal() {
 	}
 }
 
-// alarm wakes the node's goroutine. That sleeps twice for each request and is nearly always woken before its time, so the timer is set
-// only if it would come too late.
+// alarm wakes the node's goroutine. That sleeps twice for each request and is nearly always woken
+// before its time, so the timer is set only if it would come too late.
 type alarm struct {
 	wake  wakeup
 	timer *time.Timer
 	at    time.Time
 }
 
-// sleep returns when the node is woken, and after d at the latest. It may return earlier for no reason.
+// sleep returns when the node is woken, and after d at the latest. It may return earlier for no
+// reason.
 func (a *alarm) sleep(d time.Duration) {
 	if d < clock.Forever/2 {
 		a.set(d)

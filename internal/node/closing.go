@@ -36,7 +36,8 @@ func (n *Node) closeBy(st status) clock.Mono {
 	return max(st.closeBy, n.member.neededAt.Load().Add(2*n.timeout))
 }
 
-// finish fails what Run leaves behind, and waits for the dialing goroutines until the pool gives up.
+// finish fails what Run leaves behind, and waits for the dialing goroutines until the pool gives
+// up.
 func (n *Node) finish() {
 	last := down
 	if n.link.state() == answering {

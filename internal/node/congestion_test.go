@@ -47,7 +47,8 @@ func TestALongerRouteDoesNotCollapseTheLimitForGood(t *testing.T) {
 	}
 }
 
-// The limit was learnt while the server had no other client. Now it needs 100 µs for a request: 0.1 s for a full pipeline.
+// The limit was learnt while the server had no other client. Now it needs 100 µs for a request:
+// 0.1 s for a full pipeline.
 func TestAnOldLimitDoesNotTimeOutAServerThatAnswers(t *testing.T) {
 	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		burst := func(work time.Duration, size int) {
@@ -65,7 +66,8 @@ func TestAnOldLimitDoesNotTimeOutAServerThatAnswers(t *testing.T) {
 	})
 }
 
-// The server needs the same time for each request, and answers the least limit well within the node timeout.
+// The server needs the same time for each request, and answers the least limit well within the node
+// timeout.
 func TestASlowServerIsNotTimedOutAgainAndAgain(t *testing.T) {
 	for _, work := range []time.Duration{2 * ms, 5 * ms, 6 * ms} {
 		t.Run(work.String(), func(t *testing.T) {

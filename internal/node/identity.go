@@ -8,12 +8,15 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// While servers move, two names may lead to one of them. The node that connects first keeps it. The other one is down, as if its
-// connection had been refused: so the server's vote, clock and counters count once, and the wrong name costs one vote.
+// While servers move, two names may lead to one of them. The node that connects first keeps it. The
+// other one is down, as if its connection had been refused: so the server's vote, clock and
+// counters count once, and the wrong name costs one vote.
 //
-// Over time a server may still answer for several nodes. Its answers therefore carry its identity, so that a lock counts it once.
+// Over time a server may still answer for several nodes. Its answers therefore carry its identity,
+// so that a lock counts it once.
 
-// identities lets at most one node of a group speak for each server. Once the nodes are added it is safe for concurrent use.
+// identities lets at most one node of a group speak for each server. Once the nodes are added it is
+// safe for concurrent use.
 type identities struct {
 	expect func(node int) // tells the voters that a node is about to connect; called under mu
 	nodes  []*identity
@@ -27,7 +30,8 @@ type identity struct {
 	name string
 	box  *mailbox
 
-	// reached is where the node's name has last led, even if it was refused that server. It is guarded by all.mu.
+	// reached is where the node's name has last led, even if it was refused that server. It is
+	// guarded by all.mu.
 	reached protocol.ServerID
 	claimed atomic.Uint64 // the server that it speaks for; written under all.mu
 }
@@ -50,7 +54,8 @@ func (ids *identities) speakerFor(server protocol.ServerID) *identity {
 
 func (id *identity) server() protocol.ServerID { return protocol.ServerID(id.claimed.Load()) }
 
-// claim makes the node speak for a server, unless another node does. Either way it gives up its last one.
+// claim makes the node speak for a server, unless another node does. Either way it gives up its
+// last one.
 func (id *identity) claim(server protocol.ServerID) error {
 	id.all.mu.Lock()
 	defer id.all.mu.Unlock()
@@ -66,15 +71,16 @@ func (id *identity) claim(server protocol.ServerID) error {
 	return nil
 }
 
-// resign lets other nodes have the server. A broken connection is no reason for that: its requests are about to be sent again.
+// resign lets other nodes have the server. A broken connection is no reason for that: its requests
+// are about to be sent again.
 func (id *identity) resign() {
 	id.all.mu.Lock()
 	defer id.all.mu.Unlock()
 	id.resignLocked()
 }
 
-// resignLocked passes the server on to a node that was refused it. Requests wait while that node connects, so the server misses no vote
-// and no release. id.all.mu must be held.
+// resignLocked passes the server on to a node that was refused it. Requests wait while that node
+// connects, so the server misses no vote and no release. id.all.mu must be held.
 func (id *identity) resignLocked() {
 	server := id.server()
 	if server == protocol.UnknownServer {

@@ -13,11 +13,13 @@ import (
 
 // ledger makes releases follow servers whose names change. The nodes of a pool share one.
 //
-// A server belongs to the node that has last connected to it, and that node's undo list covers its outages. It leaves the node when either
-// connects to another partner. One rule covers that: a server that has left a node is owed the release of every acquisition from before
-// then, and gets it from its next node.
+// A server belongs to the node that has last connected to it, and that node's undo list covers its
+// outages. It leaves the node when either connects to another partner. One rule covers that: a
+// server that has left a node is owed the release of every acquisition from before then, and gets
+// it from its next node.
 //
-// Sending each release to all nodes would not do: the server may have no node just then, and a slow node's queue would grow without bound.
+// Sending each release to all nodes would not do: the server may have no node just then, and a slow
+// node's queue would grow without bound.
 type ledger struct {
 	clock clock.Clock
 	limit int           // of accounts
@@ -33,7 +35,8 @@ type account struct {
 	node         *mailbox       // of its present or last node
 	joined, left protocol.Epoch // when it has last got a node, and lost one
 	leftAt       clock.Mono
-	// misnamed says that its node went on to another node's server, which no restart or failover explains.
+	// misnamed says that its node went on to another node's server, which no restart or failover
+	// explains.
 	misnamed bool
 	owed     undoList // while it is away; entries are due when they expire
 }
@@ -46,7 +49,8 @@ func (a *account) isAway() bool { return a.left > a.joined }
 // Epoch returns the present epoch.
 func (l *ledger) Epoch() protocol.Epoch { return protocol.Epoch(l.epoch.Load()) }
 
-// HasMoved returns whether n's server has left a node after an epoch. It may then have run requests of another node.
+// HasMoved returns whether n's server has left a node after an epoch. It may then have run requests
+// of another node.
 func (l *ledger) HasMoved(n *Node, since protocol.Epoch) bool {
 	if l.Epoch() == since {
 		return false
@@ -58,7 +62,8 @@ func (l *ledger) HasMoved(n *Node, since protocol.Epoch) bool {
 	})
 }
 
-// Owe takes a release that its nodes have answered. Those must include all whose server had moved between the two epochs.
+// Owe takes a release that its nodes have answered. Those must include all whose server had moved
+// between the two epochs.
 func (l *ledger) Owe(r *Request, acquired, released protocol.Epoch) {
 	if l.Epoch() == acquired {
 		return
@@ -87,7 +92,8 @@ func (l *ledger) connected(n *mailbox, server protocol.ServerID) {
 	for _, a := range l.accounts {
 		if !a.isAway() && (a.node == n || a == next) {
 			a.left, a.leftAt, a.misnamed = epoch, l.clock.Mono(), next.node != n
-			// The node that connects keeps a copy: its new server may be the old one after a restart, with its keys.
+			// The node that connects keeps a copy: its new server may be the old one after a
+			// restart, with its keys.
 			a.node.exportUndos(&a.owed, a.node == n)
 		}
 	}
@@ -101,7 +107,8 @@ func (l *ledger) connected(n *mailbox, server protocol.ServerID) {
 	}
 }
 
-// prune drops the releases for n's former servers whose keys have expired. It returns how many are left for misnamed ones.
+// prune drops the releases for n's former servers whose keys have expired. It returns how many are
+// left for misnamed ones.
 func (l *ledger) prune(n *mailbox) (pending int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startWrapped is startNode for a user whose dialer wraps its connections. The node has granted one acquire.
+// startWrapped is startNode for a user whose dialer wraps its connections. The node has granted one
+// acquire.
 func startWrapped(t *testing.T, p *peer.Faulty, v *voter, wrap func(net.Conn) net.Conn) *Node {
 	opts := p.Options()
 	opts.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// mailbox is the work that waits for one node, and whether the node accepts more. It is safe for concurrent use. Queues and undo list share
-// a mutex, so that a release which is refused is on the undo list before the node can find itself idle or finished.
+// mailbox is the work that waits for one node, and whether the node accepts more. It is safe for
+// concurrent use. Queues and undo list share a mutex, so that a release which is refused is on the
+// undo list before the node can find itself idle or finished.
 type mailbox struct {
 	name     string // set by newMailbox, then read-only, like the others of this group
 	clock    clock.Clock
@@ -79,7 +80,8 @@ func (m *mailbox) poll(room, limit int) status {
 	}
 }
 
-// fill moves requests to b until it has the work of a full batch, or the window has no room for more.
+// fill moves requests to b until it has the work of a full batch, or the window has no room for
+// more.
 func (m *mailbox) fill(b *batch, full, room, limit int) {
 	heldBack := m.throttle.heldBack()
 	m.mu.Lock()
@@ -95,13 +97,14 @@ func (m *mailbox) fill(b *batch, full, room, limit int) {
 	m.publishBacklogLocked()
 }
 
-// publishBacklogLocked tells the throttle how many acquires have no room in the window, if each has one key. Acquires get the room that the
-// other lanes leave. m.mu must be held.
+// publishBacklogLocked tells the throttle how many acquires have no room in the window, if each has
+// one key. Acquires get the room that the other lanes leave. m.mu must be held.
 func (m *mailbox) publishBacklogLocked() {
 	m.throttle.publish(m.backlog, int64(max(0, min(m.queues[acquires].len(), m.queues.len()-m.room))))
 }
 
-// hasGathered returns whether so many requests are queued, or a renewal, which must not wait for more.
+// hasGathered returns whether so many requests are queued, or a renewal, which must not wait for
+// more.
 func (m *mailbox) hasGathered(requests int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -160,8 +163,8 @@ func (m *mailbox) markUp() {
 	m.down = nil
 }
 
-// markDown refuses further requests, and returns the queued ones. A node that was down and is still connecting keeps its earlier reason,
-// which says more.
+// markDown refuses further requests, and returns the queued ones. A node that was down and is still
+// connecting keeps its earlier reason, which says more.
 func (m *mailbox) markDown(why error, connecting bool) (unsent []*Request, wasUp, closing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -174,7 +177,8 @@ func (m *mailbox) markDown(why error, connecting bool) (unsent []*Request, wasUp
 	return unsent, wasUp, m.closing
 }
 
-// revive makes a node that is down accept requests and connect at once, unless it is closing. prepare runs before that, under m.mu.
+// revive makes a node that is down accept requests and connect at once, unless it is closing.
+// prepare runs before that, under m.mu.
 func (m *mailbox) revive(prepare func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -211,7 +215,8 @@ func (m *mailbox) close(by clock.Mono) {
 
 // The undo list. Its rules are those of undoer.
 
-// noteDoubt notes that a request without an answer may still create keys, if any of its bytes may have left.
+// noteDoubt notes that a request without an answer may still create keys, if any of its bytes may
+// have left.
 func (m *mailbox) noteDoubt(r *Request, wrote bool) {
 	if wrote && r.Op.MayCreate() {
 		m.mu.Lock()
@@ -220,7 +225,8 @@ func (m *mailbox) noteDoubt(r *Request, wrote bool) {
 	}
 }
 
-// noteAbandoned notes a request that has failed, and may still create keys on the present connection.
+// noteAbandoned notes a request that has failed, and may still create keys on the present
+// connection.
 func (m *mailbox) noteAbandoned(r *Request) {
 	if r.Op.MayCreate() {
 		m.mu.Lock()
@@ -229,8 +235,9 @@ func (m *mailbox) noteAbandoned(r *Request) {
 	}
 }
 
-// settleAnswers puts the releases of one batch on the undo list, unless their answers are final. Then it takes the batch's reading of the
-// clock, if there is one: that must not make releases final that ran before it.
+// settleAnswers puts the releases of one batch on the undo list, unless their answers are final.
+// Then it takes the batch's reading of the clock, if there is one: that must not make releases
+// final that ran before it.
 func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -244,7 +251,8 @@ func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	}
 }
 
-// undoLater takes a release that the server has not answered. It is due as soon as there is a connection.
+// undoLater takes a release that the server has not answered. It is due as soon as there is a
+// connection.
 func (m *mailbox) undoLater(r *Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -276,7 +284,8 @@ func (m *mailbox) undoTokens() []string {
 	return slices.Collect(maps.Keys(m.undos.list.tokens))
 }
 
-// undoKeys returns the set of keys in which the server may have a token that this pool has given up.
+// undoKeys returns the set of keys in which the server may have a token that this pool has given
+// up.
 func (m *mailbox) undoKeys() map[string]bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -313,7 +322,8 @@ func (m *mailbox) extendUndos(jump time.Duration) {
 	m.undos.extend(jump)
 }
 
-// exportUndos copies the undo list to that of a server which leaves the node. Unless keep is set, the node forgets it.
+// exportUndos copies the undo list to that of a server which leaves the node. Unless keep is set,
+// the node forgets it.
 func (m *mailbox) exportUndos(to *undoList, keep bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -326,7 +336,8 @@ func (m *mailbox) exportUndos(to *undoList, keep bool) {
 	}
 }
 
-// importUndos takes over the list of a server that has come to the node, and has it released at once.
+// importUndos takes over the list of a server that has come to the node, and has it released at
+// once.
 func (m *mailbox) importUndos(from *undoList) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -101,7 +101,8 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	return n
 }
 
-// withNode runs a test in virtual time, with a healthy server, its node, and a voter that wants every request sent.
+// withNode runs a test in virtual time, with a healthy server, its node, and a voter that wants
+// every request sent.
 func withNode(t *testing.T, test func(t *testing.T, p *peer.Faulty, n *Node, v *voter)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newServer(t)
@@ -254,7 +255,8 @@ func TestAnUndoOfADoubtfulRequestOutlivesItsSecond(t *testing.T) {
 	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
-		// The request is cut off unread; its copy is granted, released, and only then does the first one land.
+		// The request is cut off unread; its copy is granted, released, and only then does the
+		// first one land.
 		p.Do(func() { p.Drop = "acquire" })
 		n.ask(v, protocol.Acquire, "a", "t")
 		time.Sleep(50 * time.Millisecond)
@@ -362,7 +364,8 @@ func TestACallIsSplitOnlyForABulkThatPays(t *testing.T) {
 	}
 }
 
-// Where many requests are asked together the refusal is part of the answer, not an error of its own.
+// Where many requests are asked together the refusal is part of the answer, not an error of its
+// own.
 func TestARefusalToManyRequestsAtOnceShowsThatTheMasterIsNone(t *testing.T) {
 	for _, o := range []protocol.Op{protocol.Acquire, protocol.Renew, protocol.Release} {
 		call := protocol.Call{Questions: []*protocol.Question{{Op: o}}}

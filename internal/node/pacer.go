@@ -7,14 +7,15 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// pacer is the batching and congestion control of one connection. It decides when a pipeline may leave, and how much work may be in
-// flight. It does no I/O and reads no clock, and goes by round-trip times alone:
+// pacer is the batching and congestion control of one connection. It decides when a pipeline may
+// leave, and how much work may be in flight. It does no I/O and reads no clock, and goes by
+// round-trip times alone:
 //
 //	|<------------- a pipeline's round trip ------------->|
 //	|------ the network's ------|-- the server's, ours ---|
 //
-// While the wait is the network's, requests leave at once. While it is a processor's, they gather: one system call and one call of the
-// script for many of them leave that processor more time.
+// While the wait is the network's, requests leave at once. While it is a processor's, they gather:
+// one system call and one call of the script for many of them leave that processor more time.
 //
 // Work is counted in keys. A pacer belongs to one goroutine.
 type pacer struct {
@@ -26,8 +27,8 @@ type pacer struct {
 	queueing time.Duration // what even the faster ones of the last round trips took beyond that
 	nextAt   clock.Mono    // before then no pipeline joins others in flight
 
-	// A slow server has lately timed out, or taken so long that a pipeline behind another one could. A fast round trip or a new
-	// connection does not disprove that: only writes may be slow.
+	// A slow server has lately timed out, or taken so long that a pipeline behind another one
+	// could. A fast round trip or a new connection does not disprove that: only writes may be slow.
 	slow   bool
 	slowAt clock.Mono // when it was last seen
 
@@ -40,14 +41,16 @@ type pacer struct {
 }
 
 const (
-	// minGap is the least time between pipelines in flight, on average. On a shorter round trip, requests gather.
+	// minGap is the least time between pipelines in flight, on average. On a shorter round trip,
+	// requests gather.
 	minGap = 250 * time.Microsecond
 
 	slowLasts = 10 * time.Second
 
 	minLimit = 16
 	maxLimit = 8 * MaxBatch
-	// workShare gives the part of what the network leaves of the node timeout, for which a server may be behind.
+	// workShare gives the part of what the network leaves of the node timeout, for which a server
+	// may be behind.
 	workShare = 4
 
 	// MaxBatch is the most requests in one pipeline.
@@ -65,12 +68,14 @@ func newPacer(timeout time.Duration, nodes int) pacer {
 	return pacer{timeout: timeout, nodes: nodes, limit: firstLimit}
 }
 
-// Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
+// Connected begins anew on a connection whose handshake took so long. The limit stays: the last one
+// may have timed out.
 func (p *pacer) Connected(now clock.Mono, took time.Duration) {
 	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
 }
 
-// Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
+// Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for
+// those in flight.
 func (p *pacer) Due(ready int) clock.Mono {
 	switch {
 	case p.inFlight == 0, !p.slow && p.overlaps(ready):
@@ -81,9 +86,10 @@ func (p *pacer) Due(ready int) clock.Mono {
 	return p.nextAt
 }
 
-// overlaps returns whether a pipeline gains more by leaving at once than by growing. Callers that wait for one pipeline move in step, so
-// the client and the server work in turns. That wastes most if the pipelines are small, or if the client has no other server's answers to
-// attend to meanwhile.
+// overlaps returns whether a pipeline gains more by leaving at once than by growing. Callers that
+// wait for one pipeline move in step, so the client and the server work in turns. That wastes most
+// if the pipelines are small, or if the client has no other server's answers to attend to
+// meanwhile.
 func (p *pacer) overlaps(ready int) bool {
 	return p.inFlight <= min(ready, minLimit) || p.nodes == 1 && p.pipelines == 1
 }
@@ -103,7 +109,8 @@ func (p *pacer) Shortest() time.Duration { return p.shortest.value() }
 // Unloaded returns the round trip of a pipeline with next to nothing before it.
 func (p *pacer) Unloaded() time.Duration { return p.unloaded }
 
-// FullBatch returns the work of a full pipeline: what the server does in its share of the node timeout. The rest of the limit is on the wire.
+// FullBatch returns the work of a full pipeline: what the server does in its share of the node
+// timeout. The rest of the limit is on the wire.
 func (p *pacer) FullBatch() int {
 	return min(max(minLimit, scale(p.limit, p.share(), p.unloaded+p.share())), MaxBatch)
 }
@@ -141,7 +148,8 @@ func (p *pacer) Measure(now clock.Mono, load int, took time.Duration) {
 		p.slow = false
 	}
 	if load <= minLimit && !p.slow {
-		// So little load cannot have caused a delay: that was a stall, and to hold requests back would add to it.
+		// So little load cannot have caused a delay: that was a stall, and to hold requests back
+		// would add to it.
 		beyond = min(beyond, p.queueing)
 	}
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
@@ -154,7 +162,8 @@ func (p *pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	p.adjust(load, took)
 }
 
-// TimedOut takes a pipeline that left with the given load, and got no answer. A load within the least limit is not the cause.
+// TimedOut takes a pipeline that left with the given load, and got no answer. A load within the
+// least limit is not the cause.
 func (p *pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
 	p.slow, p.slowAt = true, now
 	if load > minLimit {
@@ -162,7 +171,8 @@ func (p *pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
 	}
 }
 
-// adjust sets the limit by a pipeline that took so long, or has timed out. A server that is given too much would look silent.
+// adjust sets the limit by a pipeline that took so long, or has timed out. A server that is given
+// too much would look silent.
 func (p *pacer) adjust(load int, took time.Duration) {
 	if behind := took - p.unloaded; behind > p.share() {
 		p.limit = max(minLimit, scale(load, p.share(), behind))
@@ -178,7 +188,8 @@ func scale(n int, a, b time.Duration) int {
 	return int(min(float64(n)*float64(a)/float64(b)+0.5, math.MaxInt32))
 }
 
-// recentMin is the least value of the last one or two periods, so that it follows a route that gets longer.
+// recentMin is the least value of the last one or two periods, so that it follows a route that gets
+// longer.
 type recentMin struct {
 	began         clock.Mono // the current period
 	current, last time.Duration

@@ -51,7 +51,8 @@ func TestAStallIsNotTakenForLoad(t *testing.T) {
 	}
 }
 
-// A server with a slow disk takes that long for each pipeline that writes, however small. A second one behind it would time out.
+// A server with a slow disk takes that long for each pipeline that writes, however small. A second
+// one behind it would time out.
 func TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime(t *testing.T) {
 	for name, show := range map[string]func(*pacer){
 		"a slow answer": func(p *pacer) { p.Measure(0, 1, timeout*3/4) },

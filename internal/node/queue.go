@@ -14,7 +14,8 @@ const (
 	lanes
 )
 
-// laneOf returns a request's lane. A handoff keeps its order with the renewals of both its tokens, and with the release that undoes it.
+// laneOf returns a request's lane. A handoff keeps its order with the renewals of both its tokens,
+// and with the release that undoes it.
 func laneOf(q *protocol.Question) lane {
 	switch {
 	case q.Op == protocol.Acquire:
@@ -30,7 +31,8 @@ type queues [lanes]fifo[*Request]
 
 func (qs *queues) len() int { return qs[renewals].len() + qs[releases].len() + qs[acquires].len() }
 
-// next returns the queue whose turn it is, if the window has room for it; nil if there is none. The newest heldBack acquires stay.
+// next returns the queue whose turn it is, if the window has room for it; nil if there is none. The
+// newest heldBack acquires stay.
 func (qs *queues) next(room, limit, heldBack int) *fifo[*Request] {
 	switch {
 	case qs[renewals].len() > 0 && room+limit > 0:

@@ -54,8 +54,8 @@ func (m *member) isNeeded() bool {
 // a quorum.
 func (m *member) isNeededForNewRounds() bool { return m.countOthers(atOnce) < m.quorum.voters.Need }
 
-// mayBeNeeded is isNeededForNewRounds, but does not rely on nodes that are about to be late as well.
-// Of several nodes that have stalled together, one notices first.
+// mayBeNeeded is isNeededForNewRounds, but does not rely on nodes that are about to be late as
+// well. Of several nodes that have stalled together, one notices first.
 func (m *member) mayBeNeeded(now clock.Mono) bool {
 	return m.countOthers(now.Add(-m.timeout/2)) < m.quorum.voters.Need
 }

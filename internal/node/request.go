@@ -12,14 +12,16 @@ import (
 type Request struct {
 	*protocol.Question
 	Handler Handler
-	// latest is the last second of the node's clock at which the request may be applied; 0 until it is first sent.
+	// latest is the last second of the node's clock at which the request may be applied; 0 until it
+	// is first sent.
 	latest      int64
 	MayRunTwice bool  // the server may apply an earlier copy, besides the one that was sent last
 	resends     uint8 // after a cut or a refusal of the whole call
 	ownDenials  uint8 // see sender.askAgain
 }
 
-// LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was never sent. It is for Answered.
+// LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was
+// never sent. It is for Answered.
 func (r *Request) LastSecond() int64 { return r.latest }
 
 // bytesPerKey is the length of a name that costs a server as much as one more key.
@@ -34,14 +36,17 @@ func (r *Request) work() int {
 	return len(r.Keys) + size/bytesPerKey
 }
 
-// keysEnd returns when the keys of a release have expired, if they were last written at the given time.
+// keysEnd returns when the keys of a release have expired, if they were last written at the given
+// time.
 func (r *Request) keysEnd(written clock.Mono) clock.Mono {
 	return written.Add(min(r.TTL, clock.Forever) + time.Second)
 }
 
-// Handler learns what becomes of a request. The node holds no mutex when it calls these methods. They must not block.
+// Handler learns what becomes of a request. The node holds no mutex when it calls these methods.
+// They must not block.
 type Handler interface {
-	// Sending is called right before the request leaves, at now. If it returns false, the request is dropped.
+	// Sending is called right before the request leaves, at now. If it returns false, the request
+	// is dropped.
 	Sending(now clock.Instant) bool
 	// Answered is called exactly once for every submitted request.
 	Answered(protocol.Answer)
@@ -57,17 +62,20 @@ func (r *Request) isAbandoned() bool { return r.Handler == abandoned{} }
 
 // Round is implemented by a Handler that asks all nodes the same question.
 type Round interface {
-	// NeedsAnswer returns whether so many others have failed that there is no quorum without this node.
+	// NeedsAnswer returns whether so many others have failed that there is no quorum without this
+	// node.
 	NeedsAnswer() bool
 }
 
 // Waiters is implemented by a Handler that knows the pool's waiting calls.
 type Waiters interface {
-	// HasLeft returns whether a place is the pool's own, and no call waits for the key under it any more.
+	// HasLeft returns whether a place is the pool's own, and no call waits for the key under it any
+	// more.
 	HasLeft(place protocol.Place, key string) bool
 }
 
-// Events is told what an operator should know about a node. Its methods must neither block nor call the node.
+// Events is told what an operator should know about a node. Its methods must neither block nor call
+// the node.
 type Events interface {
 	NodeLost(name string, why error) // it does not answer any more
 	// NodeBack says that the node answers again, or takes new connections again.

@@ -219,7 +219,8 @@ func TestARefusedCallIsNotOvertakenByALaterRequest(t *testing.T) {
 	})
 }
 
-// The server is a replica for a moment. Whatever it says right afterwards, it may have copied another master's data.
+// The server is a replica for a moment. Whatever it says right afterwards, it may have copied
+// another master's data.
 func TestAFailedMasterCheckVoidsTheGrantsBehindIt(t *testing.T) {
 	withDistant(t, func(t *testing.T, d *distant) {
 		d.server.Do(func() { d.server.Info["role"] = "slave" })
@@ -232,7 +233,8 @@ func TestAFailedMasterCheckVoidsTheGrantsBehindIt(t *testing.T) {
 	})
 }
 
-// The second acquire leaves behind the inspection that finds the promotion. So its master check shows the run that the voter knows by then.
+// The second acquire leaves behind the inspection that finds the promotion. So its master check
+// shows the run that the voter knows by then.
 func TestAnInspectionThatFindsAFailoverVoidsTheGrantsBehindIt(t *testing.T) {
 	withDistant(t, func(t *testing.T, d *distant) {
 		d.server.Promote(d.server.Snapshot())
@@ -260,7 +262,8 @@ func TestAClockStepVoidsTheGrantsBehindIt(t *testing.T) {
 	})
 }
 
-// A request leaves without a master check right after one that has succeeded. Then the server stalls, and fails over before it answers.
+// A request leaves without a master check right after one that has succeeded. Then the server
+// stalls, and fails over before it answers.
 func TestASlowGrantWithoutAMasterCheckWaitsForALaterOne(t *testing.T) {
 	for name, failsOver := range map[string]bool{"still the master": false, "promoted": true} {
 		t.Run(name, func(t *testing.T) {

@@ -14,7 +14,8 @@ type serverClock struct {
 	timeout time.Duration // the node timeout
 
 	newest clockReading
-	// lastAsked is when the clock was last asked, with or without success, so that a server that refuses TIME is not asked more often.
+	// lastAsked is when the clock was last asked, with or without success, so that a server that
+	// refuses TIME is not asked more often.
 	lastAsked clock.Mono
 	stale     bool // the server refused a request as late, so newest is wrong
 
@@ -36,7 +37,8 @@ func (c *serverClock) note(r clockReading, now clock.Mono) {
 	c.atEpoch.Store(estimate)
 }
 
-// due returns when the clock has to be read next. A node that is closing reads it only if requests depend on that.
+// due returns when the clock has to be read next. A node that is closing reads it only if requests
+// depend on that.
 func (c *serverClock) due(closing bool) clock.Mono {
 	switch {
 	case c.stale:
@@ -62,16 +64,16 @@ type clockReading struct {
 
 func (r clockReading) second() int64 { return r.micros / 1_000_000 }
 
-// latestSecond is the last second of the node's clock at which a request that starts at start and is waited for until
-// timeout may be applied: start + timeout, rounded up, plus one second for a rate that differs and for what the
-// reading's own round trip hides.
+// latestSecond is the last second of the node's clock at which a request that starts at start and
+// is waited for until timeout may be applied: start + timeout, rounded up, plus one second for a
+// rate that differs and for what the reading's own round trip hides.
 func (r clockReading) latestSecond(start clock.Mono, timeout time.Duration) int64 {
 	at := r.micros + int64((start.Sub(r.asked)+timeout)/time.Microsecond)
 	return (at+999_999)/1_000_000 + 1
 }
 
-// untilPast is how long after now the node's clock will have left the given second, by this reading; the true
-// wait may be longer, so it is checked against the node's own answer.
+// untilPast is how long after now the node's clock will have left the given second, by this
+// reading; the true wait may be longer, so it is checked against the node's own answer.
 func (r clockReading) untilPast(second int64, now clock.Mono) time.Duration {
 	at := r.micros + int64((now.Sub(r.asked))/time.Microsecond)
 	left := (second+1)*1_000_000 - at

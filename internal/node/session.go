@@ -14,8 +14,8 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// Session is a connection of its own, on which an operator looks at a server. It takes no part in locks: it works while the node has no vote,
-// and holds up no renewal.
+// Session is a connection of its own, on which an operator looks at a server. It takes no part in
+// locks: it works while the node has no vote, and holds up no renewal.
 type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
 	Clock      voters.ClockSample
@@ -31,7 +31,8 @@ type Session struct {
 	broken  error // why ExchangeBlocking has failed; Do returns it from then on
 }
 
-// Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so does ctx; not the session.
+// Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so
+// does ctx; not the session.
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
 	attempt := n.dialer.Start(dial.ForSession, n.sender.networkTrip())
 	defer attempt.Cancel()
@@ -59,8 +60,9 @@ func (s *Session) Abort() { _ = s.conn.Wire.Close() }
 // Close ends the session. It must not be doing anything.
 func (s *Session) Close() { s.conn.Close() }
 
-// Do sends commands in one pipeline. It returns an error if the connection breaks, or if the answer takes longer than a node timeout. The error
-// of a command that the server refuses stays with the command.
+// Do sends commands in one pipeline. It returns an error if the connection breaks, or if the answer
+// takes longer than a node timeout. The error of a command that the server refuses stays with the
+// command.
 func (s *Session) Do(cmds ...redis.Cmder) error {
 	if s.broken != nil {
 		return s.broken
@@ -73,7 +75,8 @@ func (s *Session) Do(cmds ...redis.Cmder) error {
 	return nil
 }
 
-// ExchangeBlocking is Do for commands that may take so much longer than a node timeout. It returns whether the connection still works.
+// ExchangeBlocking is Do for commands that may take so much longer than a node timeout. It returns
+// whether the connection still works.
 func (s *Session) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
 	defer s.conn.Wire.Allow(longer)()
 	s.broken = s.Do(cmds...)

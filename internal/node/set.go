@@ -14,8 +14,8 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// Set is the nodes of one pool, taken together. It connects and closes them, says what they show as a whole, and sends the requests that
-// belong to no lock's round.
+// Set is the nodes of one pool, taken together. It connects and closes them, says what they show as
+// a whole, and sends the requests that belong to no lock's round.
 type Set struct {
 	All         []*Node // set by NewSet, then read-only, like the others of this group
 	Voters      *voters.Voters
@@ -72,9 +72,9 @@ func (s *Set) Connect(ctx context.Context, stop <-chan struct{}) {
 	}
 }
 
-// connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout
-// of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum, and none is
-// recovering.
+// connect connects the nodes. It waits until enough of them can vote, or until no more will soon.
+// That may take as long as the dial timeout of the clients. But it takes at most a node timeout if
+// the nodes that are still connecting cannot make up a quorum, and none is recovering.
 func (s *Set) connect(ctx context.Context, stop <-chan struct{}) {
 	s.Voters.Gate.Start()
 	s.Wake()
@@ -109,7 +109,8 @@ func (s *Set) IsReady() bool {
 	return s.Voters.Gate.IsOpen() && s.Voters.OwnClockPause() <= 0 && s.Voters.Quarantine() <= 0 && !s.areSilent(s.clock.Now().Boot)
 }
 
-// areSilent returns whether too many connections have been silent for so long that they may be dead.
+// areSilent returns whether too many connections have been silent for so long that they may be
+// dead.
 func (s *Set) areSilent(now time.Duration) bool {
 	answering := 0
 	for _, n := range s.All {
@@ -143,8 +144,8 @@ func (s *Set) FollowFaults() {
 // IsUnused returns whether the last Use was so long ago that the connections may be closed.
 func (s *Set) IsUnused() bool { return s.clock.Mono().Sub(s.lastUse.Load()) >= restAfter }
 
-// Close lets the nodes finish their queues and undo lists until giveUp, and ends them. A late node that the quorum needs
-// has until ctx ends. Close returns what is left.
+// Close lets the nodes finish their queues and undo lists until giveUp, and ends them. A late node
+// that the quorum needs has until ctx ends. Close returns what is left.
 func (s *Set) Close(ctx context.Context, giveUp clock.Mono) Unconfirmed {
 	for _, n := range s.All {
 		n.Close(giveUp)

@@ -14,7 +14,8 @@ func (s *Set) Epoch() protocol.Epoch { return s.ledger.Epoch() }
 // HasMoved returns whether the server of node i has left a node since an epoch.
 func (s *Set) HasMoved(i int, since protocol.Epoch) bool { return s.ledger.HasMoved(s.All[i], since) }
 
-// Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
+// Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that
+// a new pool passes nobody.
 func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
 	known := s.Fences.AppendKnown(make([]int64, 0, 16))
 	if len(known) < protocol.Majority(len(s.All)) {
@@ -44,7 +45,8 @@ func (s *Set) HasStalled(d time.Duration) bool {
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
 func (s *Set) EnoughVote() bool { return s.Voters.Gate.QuorumIsPossible() }
 
-// RoundTrip returns how long the fastest quorum took for its last answers; 0 if too few nodes are up.
+// RoundTrip returns how long the fastest quorum took for its last answers; 0 if too few nodes are
+// up.
 func (s *Set) RoundTrip() time.Duration {
 	var took []time.Duration
 	for _, n := range s.All {
@@ -59,7 +61,8 @@ func (s *Set) RoundTrip() time.Duration {
 	return took[s.need-1]
 }
 
-// Abandoned returns the keys in which tokens that this pool has given up may be on enough nodes to refuse an acquire.
+// Abandoned returns the keys in which tokens that this pool has given up may be on enough nodes to
+// refuse an acquire.
 func (s *Set) Abandoned() (keys []string) {
 	var undoing []*Node
 	for _, n := range s.All {
@@ -105,7 +108,8 @@ func (s *Set) unconfirmed() (u Unconfirmed) {
 	return u
 }
 
-// MajorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
+// MajorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few
+// nodes vote or wait.
 func (s *Set) MajorityVotesIn() time.Duration {
 	waits := make([]time.Duration, len(s.All))
 	for i := range waits {

@@ -36,7 +36,8 @@ func (pool) UndoPending(string, int, error) {}
 func (pool) NoNewConnections(string, error) {}
 func (pool) NoMessages(string, error)       {}
 
-// withSet runs a test in virtual time, with three servers that an earlier pool has used, and a set that has not connected yet.
+// withSet runs a test in virtual time, with three servers that an earlier pool has used, and a set
+// that has not connected yet.
 func withSet(t *testing.T, test func(t *testing.T, s *Set, servers []*peer.Faulty)) {
 	synctest.Test(t, func(t *testing.T) {
 		var servers []*peer.Faulty

@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// A subscription has a connection of its own. We read it ourselves, because go-redis hides that a server refuses it or stops answering.
+// A subscription has a connection of its own. We read it ourselves, because go-redis hides that a
+// server refuses it or stops answering.
 
 const (
 	// pingEvery is how long a subscription may be silent before we check that it is alive.
@@ -101,7 +102,8 @@ func (s subscription) listen(ctx context.Context, channel string, ready func(), 
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Wire.Close() })()
 
-	// 1. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
+	// 1. Subscribe. To check that the connection is alive, send the same command again: every
+	// server answers that in the same way.
 	_, subscribe := s.slot.Messaging()
 	command := wire.AppendCommand(nil, []any{subscribe, s.slot.Tag + channel})
 	in, asked, confirmed := c.Wire.Replies(), false, false

@@ -5,16 +5,18 @@ import (
 	"sync/atomic"
 )
 
-// Every acquire waits in the queue of every node, and its lock's validity counts from the first request that leaves. If a fast minority ran
-// through a long queue by itself, it would use up the validity of locks that the other nodes have not even been asked for. So no node sends
-// an acquire before a quorum has room for it:
+// Every acquire waits in the queue of every node, and its lock's validity counts from the first
+// request that leaves. If a fast minority ran through a long queue by itself, it would use up the
+// validity of locks that the other nodes have not even been asked for. So no node sends an acquire
+// before a quorum has room for it:
 //
 //	       newest                                  next to leave
 //	fast   [ held back ......... | free to leave ]
 //	slow   [ backlog ........... | room in its window ..... ]      the K-th smallest backlog counts,
 //	hung   [ backlog ................................ | ... ]      so a slow minority holds back nothing
 
-// throttle applies that rule to the nodes of a group. Once they are added it is safe for concurrent use.
+// throttle applies that rule to the nodes of a group. Once they are added it is safe for concurrent
+// use.
 type throttle struct {
 	need  int // K
 	votes func(node int) bool
@@ -42,7 +44,8 @@ func (t *throttle) publish(b *backlog, size int64) {
 	}
 }
 
-// heldBack returns how many of the newest acquires must stay in each queue for now. It asks the voters, so no mutex may be held.
+// heldBack returns how many of the newest acquires must stay in each queue for now. It asks the
+// voters, so no mutex may be held.
 func (t *throttle) heldBack() int {
 	if !slices.ContainsFunc(t.nodes, func(b *backlog) bool { return b.size.Load() > 0 }) {
 		return 0

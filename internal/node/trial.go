@@ -17,9 +17,9 @@ import (
 // has to be told.
 //
 // The answers to callers cannot decide it. An error may concern only one key, and a server without
-// memory grants an acquire that shares a call with a release. So an error only asks for a trial: one
-// call that acquires, renews and releases a reserved key. A trial that fails is repeated until one
-// passes. The result is only a report, and changes nothing about requests or their votes.
+// memory grants an acquire that shares a call with a release. So an error only asks for a trial:
+// one call that acquires, renews and releases a reserved key. A trial that fails is repeated until
+// one passes. The result is only a report, and changes nothing about requests or their votes.
 
 // trialPause is the least time between two trials.
 const trialPause = time.Second

@@ -7,34 +7,41 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A request without an answer may be applied later: its bytes wait in the socket buffer of a frozen server, even after the connection was
-// closed. So each acquire and renewal carries a latest second, one to two seconds past its timeout, after which the script refuses it.
-// Until then, a release that the server confirms may have run too early:
+// A request without an answer may be applied later: its bytes wait in the socket buffer of a frozen
+// server, even after the connection was closed. So each acquire and renewal carries a latest
+// second, one to two seconds past its timeout, after which the script refuses it. Until then, a
+// release that the server confirms may have run too early:
 //
 //	the server's clock ----------------------------------------- latest second ------------------>
 //	    acquire times out:   released, and put     the acquire        |        released again:
 //	    token in doubt       on the undo list      is applied         |        gone for certain
 //
-// A token leaves the undo list once a release has run after that second, or when its keys have expired one TTL later. Releases that fail
-// or are refused go on the list, too.
+// A token leaves the undo list once a release has run after that second, or when its keys have
+// expired one TTL later. Releases that fail or are refused go on the list, too.
 //
-// A token on the list is nobody's, but its keys refuse acquires as those of a holder do. So a release that the server has missed is due as
-// soon as it answers again, ahead of new requests. If an acquire meets such a token all the same, see sender.askAgain.
+// A token on the list is nobody's, but its keys refuse acquires as those of a holder do. So a
+// release that the server has missed is due as soon as it answers again, ahead of new requests. If
+// an acquire meets such a token all the same, see sender.askAgain.
 
 const (
-	// maxUndoList bounds the undo list of a node: some 20 MB with names of usual length, after minutes of failed rounds.
+	// maxUndoList bounds the undo list of a node: some 20 MB with names of usual length, after
+	// minutes of failed rounds.
 	maxUndoList = 65536
-	// undoBatch is how many releases of the undo list go into one pipeline, so that they never hold up votes for long.
+	// undoBatch is how many releases of the undo list go into one pipeline, so that they never hold
+	// up votes for long.
 	undoBatch = 64
-	// undoRetry is the pause before a release that a server refused, or did not answer, is tried again.
+	// undoRetry is the pause before a release that a server refused, or did not answer, is tried
+	// again.
 	undoRetry = 200 * time.Millisecond
-	// undoRepeat is the longest pause between the releases of a token in doubt. A clock reading over a slow link puts its latest second far ahead.
+	// undoRepeat is the longest pause between the releases of a token in doubt. A clock reading
+	// over a slow link puts its latest second far ahead.
 	undoRepeat = time.Second
 	// maxLateness is how long after its timeout a request's latest second ends at most.
 	maxLateness = 3 * time.Second
 )
 
-// undoer decides which releases are repeated, and when. It does no I/O and reads no clock; its mailbox guards it.
+// undoer decides which releases are repeated, and when. It does no I/O and reads no clock; its
+// mailbox guards it.
 type undoer struct {
 	list        undoList
 	server      clockReading // the newest
@@ -44,7 +51,8 @@ type undoer struct {
 	done, dropped uint64 // entries that were settled, and that did not fit
 }
 
-// request returns the entry's release. It counts as resent, so that it has a script call of its own.
+// request returns the entry's release. It counts as resent, so that it has a script call of its
+// own.
 func (u *undo) request() *Request {
 	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: unawaited{}, resends: 1}
 }
@@ -67,7 +75,8 @@ func (u *undoer) noteClock(r clockReading) {
 	u.list.settle(r.second())
 }
 
-// isFinal returns whether the server has run a release, and no request with its token can be applied after it.
+// isFinal returns whether the server has run a release, and no request with its token can be
+// applied after it.
 func (u *undoer) isFinal(token string, answer protocol.Kind) bool {
 	latest, inDoubt := u.list.inDoubt[token]
 	return answer == protocol.Granted && (!inDoubt || u.server.second() > latest)
@@ -90,7 +99,8 @@ func (u *undoer) abandon(r *Request, now clock.Mono) {
 	}
 }
 
-// add puts a release on the list. It is tried within retryIn, even if its token is still in doubt: that most often frees the keys for good.
+// add puts a release on the list. It is tried within retryIn, even if its token is still in doubt:
+// that most often frees the keys for good.
 func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	latest, lastWrite := u.list.inDoubt[r.Token], now
 	if latest > 0 {
@@ -103,7 +113,8 @@ func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	}))
 }
 
-// extend keeps a forward jump of our clock from expiring entries, even those that are yet to be added.
+// extend keeps a forward jump of our clock from expiring entries, even those that are yet to be
+// added.
 func (u *undoer) extend(jump time.Duration) {
 	u.list.extend(jump)
 	u.server.asked, u.writesUntil = u.server.asked.Add(jump), u.writesUntil.Add(jump)
@@ -141,8 +152,8 @@ func (u *undoer) take(now clock.Mono, closing bool) []*undo {
 	return u.list.take(now, limit)
 }
 
-// settle removes the entries whose release ran after their latest second, and plans the next try for the others. second is the server's
-// time before those releases; 0 if unknown.
+// settle removes the entries whose release ran after their latest second, and plans the next try
+// for the others. second is the server's time before those releases; 0 if unknown.
 func (u *undoer) settle(tries []undoTry, second int64, asked clock.Mono) {
 	u.pausedUntil = 0
 	for _, try := range tries {

@@ -13,7 +13,8 @@ type undo struct {
 	keys  []string
 	token string
 	next  protocol.Action
-	// latest is the second that the server's clock must have left when the release runs; 0: any time will do.
+	// latest is the second that the server's clock must have left when the release runs; 0: any
+	// time will do.
 	latest int64
 	due    clock.Mono // when to ask next
 	expiry clock.Mono // when the key is gone by itself
@@ -24,8 +25,9 @@ type undoList struct {
 	entries undoHeap
 	tokens  map[string]*undo
 
-	// inDoubt has the latest seconds for the tokens of requests that went out and were never answered, whose handle may be alive: their
-	// release needs the same care. In the order in which they came, which is nearly that of their seconds.
+	// inDoubt has the latest seconds for the tokens of requests that went out and were never
+	// answered, whose handle may be alive: their release needs the same care. In the order in which
+	// they came, which is nearly that of their seconds.
 	inDoubt map[string]int64
 	order   []string
 }
@@ -66,7 +68,8 @@ func (l *undoList) dropOldest() {
 	}
 }
 
-// add takes an entry, or merges it with the one of the same token. It returns how many old entries had to go.
+// add takes an entry, or merges it with the one of the same token. It returns how many old entries
+// had to go.
 func (l *undoList) add(u *undo) (dropped int) {
 	u.latest = max(u.latest, l.inDoubt[u.token])
 	if old, ok := l.tokens[u.token]; ok {
@@ -86,7 +89,8 @@ func (l *undoList) add(u *undo) (dropped int) {
 	return dropped
 }
 
-// take removes up to limit entries that are due, for one try. Those whose key is gone by itself are dropped.
+// take removes up to limit entries that are due, for one try. Those whose key is gone by itself are
+// dropped.
 func (l *undoList) take(now clock.Mono, limit int) []*undo {
 	var due []*undo
 	for len(l.entries) > 0 && l.entries[0].due <= now {
@@ -104,7 +108,8 @@ func (l *undoList) take(now clock.Mono, limit int) []*undo {
 	return due
 }
 
-// park adds a copy of an entry for a server that has no node. Nothing can be sent, so it is due only when it expires.
+// park adds a copy of an entry for a server that has no node. Nothing can be sent, so it is due
+// only when it expires.
 func (l *undoList) park(u undo, now clock.Mono) {
 	if u.due = u.expiry; u.expiry > now {
 		l.add(&u)
@@ -114,7 +119,8 @@ func (l *undoList) park(u undo, now clock.Mono) {
 // dropExpired removes entries from the front whose keys are gone by themselves.
 func (l *undoList) dropExpired(now clock.Mono) { l.take(now, 0) }
 
-// extend keeps all entries for longer, so that moving our clock forward does not make them look expired.
+// extend keeps all entries for longer, so that moving our clock forward does not make them look
+// expired.
 func (l *undoList) extend(jump time.Duration) {
 	for _, u := range l.tokens {
 		u.expiry = u.expiry.Add(jump)

@@ -16,8 +16,9 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// verifier decides what answers count for. An answer says what a server did, but is no vote if the server has failed over or its clock has
-// jumped. The voter has the rules; the verifier gives it what a batch shows, and applies the result to the batch's answers.
+// verifier decides what answers count for. An answer says what a server did, but is no vote if the
+// server has failed over or its clock has jumped. The voter has the rules; the verifier gives it
+// what a batch shows, and applies the result to the batch's answers.
 type verifier struct {
 	index    int
 	voters   *voters.Voters
@@ -44,7 +45,8 @@ type evidence struct {
 	micros   int64 // its time by the last grant of an acquire or a renewal; 0 without one
 }
 
-// masterCheck is a command that shows whether the server is still the master. It covers all that ran before it.
+// masterCheck is a command that shows whether the server is still the master. It covers all that
+// ran before it.
 type masterCheck struct {
 	cmd   redis.Cmder // nil: none is needed
 	asked clock.Mono
@@ -56,7 +58,8 @@ func (v *verifier) now() clock.Instant { return v.voters.Now() }
 // marker returns the marker that the server must have for a grant.
 func (v *verifier) marker() protocol.Marker { return v.voter.Marker() }
 
-// compareClock gives the voter a reading from a batch, and returns whether the server's clock has kept pace with ours.
+// compareClock gives the voter a reading from a batch, and returns whether the server's clock has
+// kept pace with ours.
 func (v *verifier) compareClock(micros int64, b *batch, heard clock.Instant) bool {
 	return v.voter.CompareClock(voters.ClockSample{Micros: micros, Asked: b.asked, Heard: heard})
 }
@@ -75,14 +78,15 @@ func (v *verifier) addCheck(w *wire.Window, b *batch) {
 	}
 }
 
-// lacksCheck returns whether a batch left without a master check, and has taken so long that its grants need one after all.
+// lacksCheck returns whether a batch left without a master check, and has taken so long that its
+// grants need one after all.
 func (v *verifier) lacksCheck(b *batch) bool {
 	return b.purpose == forCallers && b.check.cmd == nil && v.voter.NeedsMasterCheck(v.voters.Clock.Mono()) &&
 		slices.ContainsFunc(b.requests, func(r *Request) bool { return r.Op.MayCreate() })
 }
 
-// examine tells the voter what a batch has shown that has just left the window. A grant carries the server's time, so a step of its clock
-// shows before the grant counts.
+// examine tells the voter what a batch has shown that has just left the window. A grant carries the
+// server's time, so a step of its clock shows before the grant counts.
 func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clock.Instant) (e evidence) {
 	noVote, moved := false, false
 	for i := range answers {
@@ -103,7 +107,8 @@ func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clo
 	seat := v.voter.Seat()
 	e.seated, e.seat = seat.Counts(), protocol.Seat(seat.Seat)
 	e.unread = seat.Stage == roster.Unread && v.voter.Abstention() == protocol.Unexplained
-	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
+	// The voter asks for another marker after a clock step, a failover or a fault. What was asked
+	// under the old one is void.
 	e.outdated = b.marker != v.voter.Marker()
 	e.master = v.wasMaster(b, later) && !e.outdated
 	e.trusted = e.micros == 0 || v.compareClock(e.micros, b, heard)
@@ -117,8 +122,8 @@ func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clo
 	return e
 }
 
-// wasMaster returns whether the server was the master while it answered b. A check that fails voids all batches behind it, whatever their own
-// checks say.
+// wasMaster returns whether the server was the master while it answered b. A check that fails voids
+// all batches behind it, whatever their own checks say.
 func (v *verifier) wasMaster(b *batch, later []*batch) bool {
 	if v.voter.PassesMasterCheck(b.check.cmd, b.check.asked) {
 		return !b.voided
@@ -129,7 +134,8 @@ func (v *verifier) wasMaster(b *batch, later []*batch) bool {
 	return false
 }
 
-// movedAway returns whether a server refuses writes as an old master does: it is a replica by now, or its replicas have left it.
+// movedAway returns whether a server refuses writes as an old master does: it is a replica by now,
+// or its replicas have left it.
 func movedAway(why error) bool {
 	return why != nil && (strings.HasPrefix(why.Error(), "READONLY") || strings.HasPrefix(why.Error(), "NOREPLICAS"))
 }
@@ -174,8 +180,8 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 	return a.Answer
 }
 
-// refusesQueues takes an answer in which the server refused a command for waiters. If that is to be believed, it tells the operator and
-// returns true.
+// refusesQueues takes an answer in which the server refused a command for waiters. If that is to be
+// believed, it tells the operator and returns true.
 func (v *verifier) refusesQueues() bool {
 	if v.isSlot && !v.refusals.add(v.voters.Clock.Mono(), v.voter.StaleMaster() != nil) {
 		return false
@@ -184,12 +190,14 @@ func (v *verifier) refusesQueues() bool {
 	return true
 }
 
-// queueRefusals tells a server that refuses queues from a slot that migrates: a script may then use no key that is missing.
+// queueRefusals tells a server that refuses queues from a slot that migrates: a script may then use
+// no key that is missing.
 type queueRefusals struct {
 	since, last clock.Mono // of the present series
 }
 
-// add takes a refusal, and returns whether the series is too long for a migration, which takes the node's vote within a second or two.
+// add takes a refusal, and returns whether the series is too long for a migration, which takes the
+// node's vote within a second or two.
 func (q *queueRefusals) add(now clock.Mono, lostVote bool) bool {
 	const believeAfter, forgetAfter = 2 * time.Second, 10 * time.Second
 	if q.last == 0 || now.Sub(q.last) > forgetAfter || lostVote {

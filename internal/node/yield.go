@@ -7,8 +7,9 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// yielder lets batches gather. The callers that were just answered are about to ask again, and the first of them has woken the node:
-// unless that yields the processor, this caller gets a pipeline to itself.
+// yielder lets batches gather. The callers that were just answered are about to ask again, and the
+// first of them has woken the node: unless that yields the processor, this caller gets a pipeline
+// to itself.
 type yielder struct {
 	answered    int // requests of the last batch
 	pausedUntil clock.Mono
@@ -17,7 +18,8 @@ type yielder struct {
 const (
 	maxYields = 2 // before one batch
 
-	// Beside other busy goroutines a yield takes long, and would hold up renewals. After a long one there is a pause without any.
+	// Beside other busy goroutines a yield takes long, and would hold up renewals. After a long one
+	// there is a pause without any.
 	longYield  = 2 * time.Millisecond
 	yieldPause = time.Second
 )

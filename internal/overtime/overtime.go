@@ -1,8 +1,9 @@
 // Package overtime keeps this process's own delays out of its timeouts.
 //
-// In a busy or throttled process, timers fire nearly on time, while a goroutine whose answer has arrived waits seconds for a processor.
-// So a timeout counts only once the goroutines that are ready to run have had their turn. In a process that keeps up, that takes
-// microseconds. In one that never does, the number of turns is limited, so that a silent server is still noticed.
+// In a busy or throttled process, timers fire nearly on time, while a goroutine whose answer has
+// arrived waits seconds for a processor. So a timeout counts only once the goroutines that are
+// ready to run have had their turn. In a process that keeps up, that takes microseconds. In one
+// that never does, the number of turns is limited, so that a silent server is still noticed.
 //
 // This is only for giving up on a server. The validity of a lock gets no overtime.
 package overtime
@@ -30,8 +31,8 @@ const (
 // Yield lets other goroutines run. Tests in virtual time replace it.
 var Yield = runtime.Gosched
 
-// Await is for a wait whose time is up. It returns whether arrived reports true before the process has caught up, or has used its turns.
-// arrived may block for a millisecond.
+// Await is for a wait whose time is up. It returns whether arrived reports true before the process
+// has caught up, or has used its turns. arrived may block for a millisecond.
 func Await(turns Turns, arrived func() bool) bool {
 	for ; ; turns-- {
 		began := time.Now()
@@ -44,7 +45,8 @@ func Await(turns Turns, arrived func() bool) bool {
 	}
 }
 
-// keepsUp gives the other goroutines a turn, and returns whether nothing has held this one up since began.
+// keepsUp gives the other goroutines a turn, and returns whether nothing has held this one up since
+// began.
 func keepsUp(began time.Time) bool {
 	for range yields {
 		if Yield(); time.Since(began) > onTime {

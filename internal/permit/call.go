@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/waiting"
 )
 
-// Call is one waiting call. Use Enter or Follow first, then Turn and Report in a loop, and at last Leave.
+// Call is one waiting call. Use Enter or Follow first, then Turn and Report in a loop, and at last
+// Leave.
 type Call struct {
 	Since clock.Mono      // when it began
 	Fair  bool            // it never uses the place of an earlier call of its process
@@ -45,7 +46,8 @@ type Result struct {
 	Left  time.Duration // Taken: until the permit expires; 0: unknown
 }
 
-// Follow is Enter for a call that need not search, because others already wait in vain. It returns false if none does, or too many.
+// Follow is Enter for a call that need not search, because others already wait in vain. It returns
+// false if none does, or too many.
 func (s *Semaphore) Follow(c *Call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +67,8 @@ func (s *Semaphore) Enter(c *Call, permit int, r Result) bool {
 	return s.line.add(c)
 }
 
-// Turn waits until the call has to ask for a permit. If ctx ends or Stop is closed first, it returns ctx's error or waiting.ErrClosed.
+// Turn waits until the call has to ask for a permit. If ctx ends or Stop is closed first, it
+// returns ctx's error or waiting.ErrClosed.
 func (c *Call) Turn(ctx context.Context) (Turn, error) {
 	select {
 	case t := <-c.turns:
@@ -105,23 +108,24 @@ func (c *Call) Last() any {
 	return c.line.last
 }
 
-// FollowsFailure returns whether a round or a scan has lacked a quorum since the line last saw all permits taken. One may then be free, whatever
-// Last says about another.
+// FollowsFailure returns whether a round or a scan has lacked a quorum since the line last saw all
+// permits taken. One may then be free, whatever Last says about another.
 func (c *Call) FollowsFailure() bool {
 	c.line.sem.mu.Lock()
 	defer c.line.sem.mu.Unlock()
 	return c.line.failed
 }
 
-// IsSettled returns whether the line has finished a round, or has seen all permits taken. Until then, it knows no more than the search
-// with which it began.
+// IsSettled returns whether the line has finished a round, or has seen all permits taken. Until
+// then, it knows no more than the search with which it began.
 func (c *Call) IsSettled() bool {
 	c.line.sem.mu.Lock()
 	defer c.line.sem.mu.Unlock()
 	return c.line.settled
 }
 
-// Leave removes the call from its line, unless it has won. A turn that it has not finished goes to the next call.
+// Leave removes the call from its line, unless it has won. A turn that it has not finished goes to
+// the next call.
 func (c *Call) Leave() {
 	l := c.line
 	l.sem.mu.Lock()

@@ -14,17 +14,20 @@ import (
 )
 
 const (
-	// scanEvery is the time between scans, which find what no offer announces: expired keys, and offers that another process has left unused.
+	// scanEvery is the time between scans, which find what no offer announces: expired keys, and
+	// offers that another process has left unused.
 	scanEvery   = time.Second
 	scanUnheard = 100 * time.Millisecond // the same while too few nodes can send us offers
 	scanSoonest = 25 * time.Millisecond  // after the last scan, however soon a key expires
 	joinAgain   = time.Minute            // nodes may forget their queues
 )
 
-// line is the calls of a process that wait for any permit of a semaphore. It has one name, under which it stands in the queues of all permits.
+// line is the calls of a process that wait for any permit of a semaphore. It has one name, under
+// which it stands in the queues of all permits.
 //
-// Nobody starves: a place in a queue has the arrival time of a call, and is good for one lock. So only calls that came earlier, or the places
-// that these have left behind, can pass a call. Nobody waits for what is free: an offer for which no call is left is passed on at once.
+// Nobody starves: a place in a queue has the arrival time of a call, and is good for one lock. So
+// only calls that came earlier, or the places that these have left behind, can pass a call. Nobody
+// waits for what is free: an offer for which no call is left is passed on at once.
 //
 // The semaphore's mu guards it, and must be held for its unexported methods.
 type line struct {
@@ -176,7 +179,8 @@ func (l *line) advance() {
 	l.timer.Reset(min(next, max(l.scanAt, l.scanAfter)).Sub(now))
 }
 
-// serve gives the permits that are due to the earliest calls, and passes the rest on. It returns when the next one is due.
+// serve gives the permits that are due to the earliest calls, and passes the rest on. It returns
+// when the next one is due.
 func (l *line) serve(now clock.Mono) (next clock.Mono) {
 	next = clock.Never
 	var spare []*queue
@@ -199,8 +203,9 @@ func (l *line) serve(now clock.Mono) (next clock.Mono) {
 	return next
 }
 
-// giveTurn has a call ask for a permit. The line's place may be that of an earlier call, which has got another permit. A fair call asks with
-// its own, and the nodes then offer the permit to whoever came between. That saves moving the line in all queues after each lock.
+// giveTurn has a call ask for a permit. The line's place may be that of an earlier call, which has
+// got another permit. A fair call asks with its own, and the nodes then offer the permit to whoever
+// came between. That saves moving the line in all queues after each lock.
 func (l *line) giveTurn(c *Call, q *queue) {
 	place := l.placeOf(c)
 	if !c.Fair && q.place != protocol.NoPlace {

@@ -7,7 +7,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// One request names all permits of a semaphore, so these limits keep it at the size of the largest MultiLock.
+// One request names all permits of a semaphore, so these limits keep it at the size of the largest
+// MultiLock.
 const (
 	Most        = protocol.MaxPermits // permits of a semaphore
 	LongestName = 256                 // bytes of its name
@@ -15,8 +16,8 @@ const (
 
 const stem = protocol.Reserved + protocol.PermitPart
 
-// Name returns the resource whose lock is permit i of a semaphore. This is a stored format. Permit 0 is the ordinary lock of that name, so a
-// client without permits counts as one with a limit of 1.
+// Name returns the resource whose lock is permit i of a semaphore. This is a stored format. Permit
+// 0 is the ordinary lock of that name, so a client without permits counts as one with a limit of 1.
 func Name(semaphore string, i int) string {
 	if i == 0 {
 		return semaphore
@@ -37,5 +38,6 @@ func Parse(resource string) (semaphore string, i int) {
 	return semaphore, i
 }
 
-// Pattern returns the SCAN pattern for the permits from 1 on, of the semaphores that match a pattern.
+// Pattern returns the SCAN pattern for the permits from 1 on, of the semaphores that match a
+// pattern.
 func Pattern(semaphores string) string { return stem + "????:" + semaphores }

@@ -1,11 +1,13 @@
-// Package permit decides which permit of a semaphore a call asks for, and when. It never decides who owns one: each permit is an ordinary lock
-// (names.go), and that alone limits the number of holders.
+// Package permit decides which permit of a semaphore a call asks for, and when. It never decides
+// who owns one: each permit is an ordinary lock (names.go), and that alone limits the number of
+// holders.
 //
 // A call asks for one permit at a time, so it never has one to give back:
 //
 //  1. It guesses a free one (search.go).
 //  2. It scans: one request to each node shows which are free (scan.go).
-//  3. It waits. Its process stands in the queues of all permits, and gives each that is offered to its earliest call (line.go).
+//  3. It waits. Its process stands in the queues of all permits, and gives each that is offered to
+//     its earliest call (line.go).
 //
 // The calls of a process share the scans and the places in the queues.
 package permit
@@ -22,8 +24,9 @@ import (
 
 // Nodes is what this package needs from the nodes, besides waiting.Nodes.
 type Nodes interface {
-	// Peek asks a node how long the keys will last. It does not block, and calls answered once: without TTLs if the node fails or has no vote.
-	// Once ctx has ended, a request that is still queued is dropped.
+	// Peek asks a node how long the keys will last. It does not block, and calls answered once:
+	// without TTLs if the node fails or has no vote. Once ctx has ended, a request that is still
+	// queued is dropped.
 	Peek(ctx context.Context, node int, keys []string, answered func(protocol.Answer))
 	// ReplyTimeout returns how long a node may take to answer.
 	ReplyTimeout() time.Duration
@@ -60,13 +63,15 @@ type Semaphore struct {
 	keys  func() []string
 	users int
 
-	// mu guards the fields below, scans, the line and its calls. It is taken before that of waiting.Lines.
+	// mu guards the fields below, scans, the line and its calls. It is taken before that of
+	// waiting.Lines.
 	mu       sync.Mutex
 	trying   map[int]bool // permits that a search asks for
 	nextScan *scan        // wanted, and not begun
 	scanning bool
 	freeAt   clock.Mono // when a permit is free if none is renewed, by the last scan
-	// scanGap is the time that a line leaves between scans, so that these take only a part of a busy node's time.
+	// scanGap is the time that a line leaves between scans, so that these take only a part of a
+	// busy node's time.
 	scanGap time.Duration
 	line    *line // nil while no call waits
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// awaitOffers is how long a line waits for a quorum of offers after the first one, before it asks with fewer.
+// awaitOffers is how long a line waits for a quorum of offers after the first one, before it asks
+// with fewer.
 const awaitOffers = 20 * time.Millisecond
 
 // queue is what a line knows of the nodes' queues for one permit.
@@ -38,8 +39,9 @@ func (q *queue) begin(place protocol.Place) {
 	q.used, q.asked, q.echoes = true, true, true
 }
 
-// offered takes a node's offer, of which k make a quorum. own says that a request of this line has caused it. A node that merely lacks a
-// holder's key makes such an offer whenever we join its queue or give the key back, so to act on these would be a busy loop.
+// offered takes a node's offer, of which k make a quorum. own says that a request of this line has
+// caused it. A node that merely lacks a holder's key makes such an offer whenever we join its queue
+// or give the key back, so to act on these would be a busy loop.
 func (q *queue) offered(node int, own bool, k int, now clock.Mono) {
 	if !slices.Contains(q.offers, node) {
 		q.offers = append(q.offers, node)

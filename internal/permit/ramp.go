@@ -5,10 +5,12 @@ const (
 	rampGrowth = 4
 )
 
-// ramp limits how many queues a line joins between two scans: 32, then 128, 512 and the rest, for as long as no permit is free.
+// ramp limits how many queues a line joins between two scans: 32, then 128, 512 and the rest, for
+// as long as no permit is free.
 //
-// To join all at once would be unstable. The nodes offer us each free permit whose queue we join, and until we have passed it on, others find
-// it taken. So they join as well, and hundreds of free permits circulate as offers.
+// To join all at once would be unstable. The nodes offer us each free permit whose queue we join,
+// and until we have passed it on, others find it taken. So they join as well, and hundreds of free
+// permits circulate as offers.
 type ramp struct{ width, left int }
 
 // step follows a scan.

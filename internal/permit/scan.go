@@ -14,13 +14,15 @@ import (
 type view struct {
 	free    []int // on a quorum
 	unknown []int // neither free nor held: the other nodes decide
-	// full says that enough nodes to refuse an acquire have seen all permits taken, each at one instant.
+	// full says that enough nodes to refuse an acquire have seen all permits taken, each at one
+	// instant.
 	full    bool
 	quorate bool          // a quorum has answered
 	freeIn  time.Duration // until the first permit has expired on a quorum
 }
 
-// newView judges answers, which say for each permit how long its key lasts. An acquire needs k of n nodes.
+// newView judges answers, which say for each permit how long its key lasts. An acquire needs k of n
+// nodes.
 func newView(answers [][]time.Duration, permits, k, n int) view {
 	v := view{quorate: len(answers) >= k, freeIn: clock.Forever}
 	left := make([]time.Duration, len(answers))
@@ -55,7 +57,8 @@ func newView(answers [][]time.Duration, permits, k, n int) view {
 // isEnough returns whether a scan need not wait for slower nodes.
 func (v *view) isEnough() bool { return v.quorate && (len(v.free) > 0 || len(v.unknown) == 0) }
 
-// takeFree removes a free permit. It draws at random, so that processes seldom ask for the same one.
+// takeFree removes a free permit. It draws at random, so that processes seldom ask for the same
+// one.
 func (v *view) takeFree() (permit int, ok bool) {
 	if len(v.free) == 0 {
 		return 0, false
@@ -73,7 +76,8 @@ type scan struct {
 	done chan struct{} // closed when view is set
 }
 
-// wantScan returns a scan that has yet to begin. One goroutine runs them in turn, for as long as any is wanted. s.mu must be held.
+// wantScan returns a scan that has yet to begin. One goroutine runs them in turn, for as long as
+// any is wanted. s.mu must be held.
 func (s *Semaphore) wantScan() *scan {
 	if s.nextScan == nil {
 		s.nextScan = &scan{done: make(chan struct{})}
@@ -144,10 +148,10 @@ func (s *Semaphore) rejoinWherePassed(a protocol.Answer) {
 	}
 }
 
-// takenFor returns how long each permit is taken on a node. One that is offered to a waiter of this process which has left counts as free:
-// the node has missed the leaving, and an acquire removes that offer.
-// So does one whose offers may be split, as the acquire of the earliest waiter takes them all. Any
-// other offer will be taken, and is no reason to scan again soon.
+// takenFor returns how long each permit is taken on a node. One that is offered to a waiter of this
+// process which has left counts as free: the node has missed the leaving, and an acquire removes
+// that offer. So does one whose offers may be split, as the acquire of the earliest waiter takes
+// them all. Any other offer will be taken, and is no reason to scan again soon.
 func (s *Semaphore) takenFor(a protocol.Answer) []time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,20 +11,24 @@ type Effort int
 const (
 	// Brief is for a call that can wait instead.
 	Brief Effort = 3
-	// Thorough is for one that cannot. If Most calls of different processes race for as many permits, each scan serves half of them or more.
+	// Thorough is for one that cannot. If Most calls of different processes race for as many
+	// permits, each scan serves half of them or more.
 	Thorough Effort = 32
 )
 
 const (
-	// permitsPerGuess is how many permits a server scans in about the time of a round. A larger semaphore is worth more guesses.
+	// permitsPerGuess is how many permits a server scans in about the time of a round. A larger
+	// semaphore is worth more guesses.
 	permitsPerGuess = 256
-	// emptyScans is how many scans must leave a call without a permit, unless one shows the semaphore full. Nodes answer at different instants, so
-	// a caller that moves from one permit to another can seem to have both.
+	// emptyScans is how many scans must leave a call without a permit, unless one shows the
+	// semaphore full. Nodes answer at different instants, so a caller that moves from one permit to
+	// another can seem to have both.
 	emptyScans = 3
 )
 
-// Search calls try for one permit after another, at least once, for as long as that reports it taken. It returns true if the result of the last
-// try stands for the whole semaphore. It returns false if a permit may still be free: the effort is used up, too few nodes have answered a scan,
+// Search calls try for one permit after another, at least once, for as long as that reports it
+// taken. It returns true if the result of the last try stands for the whole semaphore. It returns
+// false if a permit may still be free: the effort is used up, too few nodes have answered a scan,
 // or ctx has ended or stop is closed.
 func (s *Semaphore) Search(ctx context.Context, stop <-chan struct{}, effort Effort, try func(permit int) (taken bool)) (settled bool) {
 	isTaken := func(permit int) bool {

@@ -19,7 +19,8 @@ type Answer struct {
 	// Left is, if Denied, how long that key is in the way at most; negative: no expiry or unknown.
 	Left  time.Duration
 	Owner string // Denied, of an acquire: the beginning of what the key holds
-	// Micros is the server's time, in microseconds since 1970, if an acquire or a renewal is Granted or NoVoteOurs.
+	// Micros is the server's time, in microseconds since 1970, if an acquire or a renewal is
+	// Granted or NoVoteOurs.
 	Micros int64
 	Fence  uint64          // Granted, of an acquire: the node's fence
 	TTLs   []time.Duration // Granted, of Peek: how long each key will last
@@ -34,7 +35,8 @@ func (a Answer) MayExpire() bool {
 	return a.Left >= 0 && (a.GaveWay || a.Left > OfferLasts || !IsOffer(a.Owner))
 }
 
-// ServerID tells server processes apart, whatever their names. It has no meaning outside this process.
+// ServerID tells server processes apart, whatever their names. It has no meaning outside this
+// process.
 type ServerID uint64
 
 var serverSeed = maphash.MakeSeed()
@@ -53,7 +55,8 @@ type Seat uint8
 // UnknownServer stands for no server, and for one that shows no run_id.
 const UnknownServer ServerID = 0
 
-// Epoch counts how often a node of the pool has got another server. Like a ServerID, it has no meaning outside this process.
+// Epoch counts how often a node of the pool has got another server. Like a ServerID, it has no
+// meaning outside this process.
 type Epoch uint64
 
 // Failed is the Answer of a node that did not give one.
@@ -71,7 +74,8 @@ const (
 	NotSent              // the request never left: nothing was written
 	TooLate              // it arrived after its latest second: nothing was written
 	NoVote               // the node has no vote: nothing was written
-	// NoVoteOurs answers Renew: the node has no vote; the keys are ours there, set again where they were missing.
+	// NoVoteOurs answers Renew: the node has no vote; the keys are ours there, set again where they
+	// were missing.
 	NoVoteOurs
 )
 
@@ -81,9 +85,11 @@ type Abstention uint8
 // The reasons for an abstention.
 const (
 	Unexplained Abstention = iota // its next inspection will tell
-	// Waiting means that the node grants nothing until its restart delay is over, and keeps the keys that it is given.
+	// Waiting means that the node grants nothing until its restart delay is over, and keeps the
+	// keys that it is given.
 	Waiting
-	// Unsound means that the node may drop keys early, or vote for other clients or under another name.
+	// Unsound means that the node may drop keys early, or vote for other clients or under another
+	// name.
 	Unsound
 )
 

@@ -11,7 +11,8 @@ func (q *Question) SharesBulkWith(other *Question) bool {
 	return q.Op == other.Op && q.isPlain() && other.isPlain() && (q.Op == Unlock || q.Millis == other.Millis)
 }
 
-// isPlain returns whether q acquires or unlocks one key for a writer, and does nothing about its queue unless the key is taken.
+// isPlain returns whether q acquires or unlocks one key for a writer, and does nothing about its
+// queue unless the key is taken.
 func (q *Question) isPlain() bool {
 	if len(q.Keys) != 1 || q.Token == "" || q.Token[0] == ReaderMark[0] {
 		return false

@@ -51,8 +51,8 @@ func (k Keyspace) Pattern(resources string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(string(k)) + resources
 }
 
-// MayLock returns whether a key with our prefix can be that of a lock. Our own keys are none, except permits; nor is the state of
-// another keyspace whose prefix begins with ours.
+// MayLock returns whether a key with our prefix can be that of a lock. Our own keys are none,
+// except permits; nor is the state of another keyspace whose prefix begins with ours.
 func (k Keyspace) MayLock(key string) bool {
 	return strings.HasPrefix(key, k.Own(PermitPart)) || !strings.HasPrefix(key, k.Own("")) && !strings.HasSuffix(key, Reserved+StatePart)
 }

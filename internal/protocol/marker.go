@@ -6,15 +6,17 @@ import (
 	"strings"
 )
 
-// Marker says whether a server votes. It has the settings that all clients of the keyspace share, the server's run, and the state of that run:
+// Marker says whether a server votes. It has the settings that all clients of the keyspace share,
+// the server's run, and the state of that run:
 //
 //	redlock/2 n=5 k=3 guard=30000 failover=15000 stripes=1024 run=<run> votes
 //	redlock/2 n=5 k=3 guard=30000 failover=15000 stripes=1024 run=<run> nonce=<128 random bits>
 //	redlock/2 n=5 k=3 guard=30000 failover=15000 stripes=1024 run=<run> new=<128 random bits>
 //	redlock/2 cleared run=<run>
 //
-// Requests carry the first, and a server compares it as a whole. The second and the third are watched; the third is where there was no
-// marker before. The last is written by redlock init. A marker holds no time; see Stamp.
+// Requests carry the first, and a server compares it as a whole. The second and the third are
+// watched; the third is where there was no marker before. The last is written by redlock init. A
+// marker holds no time; see Stamp.
 //
 // A marker of the earlier format is read, but never written:
 //
@@ -114,7 +116,8 @@ func (m Marker) IsByInit() bool { return m.Settings() == clearedSettings }
 // IsCleared returns whether redlock init wrote m in its last step.
 func (m Marker) IsCleared() bool { return m.IsByInit() && m.parts().state == "" }
 
-// AdmitsUnguarded returns whether the lock script serves a pool without a restart guard beside m. Such a pool never reads the marker.
+// AdmitsUnguarded returns whether the lock script serves a pool without a restart guard beside m.
+// Such a pool never reads the marker.
 func (m Marker) AdmitsUnguarded() bool {
 	return m == "" || strings.HasPrefix(string(m), clearedSettings)
 }

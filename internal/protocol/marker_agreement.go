@@ -28,7 +28,8 @@ func (a Agreement) String() string {
 	return fmt.Sprintf(settingsLayout, a.Nodes, a.Need, a.Guard.Milliseconds(), a.Failover.Milliseconds(), fence.Stripes)
 }
 
-// Agreement returns the settings of m's clients. ok is false for any text that Agreement.String does not return.
+// Agreement returns the settings of m's clients. ok is false for any text that Agreement.String
+// does not return.
 func (m Marker) Agreement() (a Agreement, ok bool) {
 	settings := m.Settings()
 	var guard, failover, stripes int64
@@ -40,8 +41,8 @@ func (m Marker) Agreement() (a Agreement, ok bool) {
 	return a, a.String() == settings && a.Need > 0 && guard >= 0 && failover >= 0
 }
 
-// UseTheirs is the advice for a pool whose settings differ from those of the keyspace. Another key prefix would get it locks at once, but
-// they would not exclude those of the other clients.
+// UseTheirs is the advice for a pool whose settings differ from those of the keyspace. Another key
+// prefix would get it locks at once, but they would not exclude those of the other clients.
 const UseTheirs = "use theirs, or see " + HowToChange
 
 // HowToChange is where the manual says how to change the settings of a keyspace that is in use.

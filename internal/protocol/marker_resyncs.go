@@ -11,23 +11,28 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// The fields of a node's state hash that hold its Resyncs. Each is "<number> run=<process>". It names the process alone: the count is the
-// process's, and a master that its replicas have left forgets its promotion.
+// The fields of a node's state hash that hold its Resyncs. Each is "<number> run=<process>". It
+// names the process alone: the count is the process's, and a master that its replicas have left
+// forgets its promotion.
 //
-// Earlier releases know only the first field, and take a master's vote if it lags behind sync_full. So we keep it current, and its text as it is.
+// Earlier releases know only the first field, and take a master's vote if it lags behind sync_full.
+// So we keep it current, and its text as it is.
 const (
 	fullResyncsField   = "resyncs"
 	deniedResyncsField = "denied"
-	// followedField holds when the replicas last acknowledged a probe, at the earliest: in Unix milliseconds by the master's clock.
+	// followedField holds when the replicas last acknowledged a probe, at the earliest: in Unix
+	// milliseconds by the master's clock.
 	followedField = "followed"
 )
 
-// Resyncs counts how often a master's process has sent all its data. The state hash stores the counts that are accounted for: the master
-// was not replaced during those resynchronisations, or has begun a wait since.
+// Resyncs counts how often a master's process has sent all its data. The state hash stores the
+// counts that are accounted for: the master was not replaced during those resynchronisations, or
+// has begun a wait since.
 type Resyncs struct {
 	Process string
 	Full    int64 // sync_full of INFO: every copy, including backups and replicas that start empty
-	// Denied is sync_partial_err: the copies for replicas that had asked to continue a stream, and could not.
+	// Denied is sync_partial_err: the copies for replicas that had asked to continue a stream, and
+	// could not.
 	Denied int64
 }
 
@@ -59,9 +64,10 @@ func (s StoredResyncs) Write(key string) redis.Cmder {
 	return redis.NewCmd(context.Background(), args...)
 }
 
-// Update returns the fields of s that have to change so that it records r, and that the replicas followed the master age ago; nil if none.
-// now is the master's time, or zero if that is unknown. The stored time moves in steps of at least a second, so that a large fleet writes
-// little. It moves back only if it lies in the future.
+// Update returns the fields of s that have to change so that it records r, and that the replicas
+// followed the master age ago; nil if none. now is the master's time, or zero if that is unknown.
+// The stored time moves in steps of at least a second, so that a large fleet writes little. It
+// moves back only if it lies in the future.
 func (r Resyncs) Update(s StoredResyncs, now time.Time, age time.Duration) StoredResyncs {
 	text := func(n int64) string { return strconv.FormatInt(n, 10) + runInfix + r.Process }
 	next := StoredResyncs{fullResyncsField: text(r.Full), deniedResyncsField: text(r.Denied)}
@@ -75,16 +81,18 @@ func (r Resyncs) Update(s StoredResyncs, now time.Time, age time.Duration) Store
 	return next
 }
 
-// Followed returns when the replicas were last known to follow the master, by its clock; 1970 if s does not say that of this process.
+// Followed returns when the replicas were last known to follow the master, by its clock; 1970 if s
+// does not say that of this process.
 func (r Resyncs) Followed(s StoredResyncs) time.Time {
 	ms, _ := r.parseField(s[followedField])
 	return time.UnixMilli(ms)
 }
 
-// DeniedSince returns how many denials are not accounted for; 0 if nothing is stored about this process.
+// DeniedSince returns how many denials are not accounted for; 0 if nothing is stored about this
+// process.
 //
-// An earlier release accounts for a denial by the count of full copies alone. Each denial leads to such a copy, so no more denials are new
-// than copies are.
+// An earlier release accounts for a denial by the count of full copies alone. Each denial leads to
+// such a copy, so no more denials are new than copies are.
 func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	full, ok := r.parseField(s[fullResyncsField])
 	if !ok {
@@ -103,7 +111,8 @@ func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	return min(r.Full-full, r.Denied-denied)
 }
 
-// parseField reads a field. It returns 0 and false if that is missing, damaged or about another process.
+// parseField reads a field. It returns 0 and false if that is missing, damaged or about another
+// process.
 func (r Resyncs) parseField(field string) (n int64, ok bool) {
 	text, ok := strings.CutSuffix(field, runInfix+r.Process)
 	n, err := strconv.ParseInt(text, 10, 64)

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Stamp is a time at which a nonce was already there, in microseconds since 1970. It is stored beside the marker:
+// Stamp is a time at which a nonce was already there, in microseconds since 1970. It is stored
+// beside the marker:
 //
 //	<the nonce's random bits, or the claim> <the nodes' time> <the client's time> <checksum>
 type Stamp struct{ Nodes, Client int64 }
@@ -20,7 +21,8 @@ func (s Stamp) IsValid() bool {
 	return min(s.Nodes, s.Client) > 0 && max(s.Nodes, s.Client) < maxMicros
 }
 
-// Watch is what a stamp counts for. The checksum covers all of it, and the times: one wrong digit could end a wait.
+// Watch is what a stamp counts for. The checksum covers all of it, and the times: one wrong digit
+// could end a wait.
 type Watch struct {
 	Nonce Marker
 	Claim string    // instead of a nonce: the record of a claim to a seat
@@ -28,7 +30,8 @@ type Watch struct {
 	By    Agreement // the clients that watch. Others may have read fewer clocks
 }
 
-// Field returns the field of the state hash that has the stamp. Clients with other settings than the nonce's leave its clients' stamp alone.
+// Field returns the field of the state hash that has the stamp. Clients with other settings than
+// the nonce's leave its clients' stamp alone.
 func (w Watch) Field() string {
 	if w.Claim != "" {
 		return ClaimedField

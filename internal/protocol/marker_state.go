@@ -11,13 +11,14 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// The fields of a node's state hash, beside the fence counters. Clients compare the marker's text, so new state needs a field of its own,
-// which earlier clients ignore.
+// The fields of a node's state hash, beside the fence counters. Clients compare the marker's text,
+// so new state needs a field of its own, which earlier clients ignore.
 const (
 	MarkerField = "marker"
 	NoteField   = "note"
 	ProbeField  = "probe" // always empty: writing it advances the replication offset
-	// GuardField holds the GuardUse of the last client that wrote a marker, or counters without one.
+	// GuardField holds the GuardUse of the last client that wrote a marker, or counters without
+	// one.
 	GuardField = "guard"
 	ReadyField = "ready" // the fence counter of Pool.Ready
 
@@ -51,12 +52,14 @@ func readField(key, field string) *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "hget", key, field)
 }
 
-// ReadMarker returns a command that reads the marker as the lock script does for a pool without a guard, with the same ACL permission.
+// ReadMarker returns a command that reads the marker as the lock script does for a pool without a
+// guard, with the same ACL permission.
 func ReadMarker(key string) redis.Cmder {
 	return redis.NewStringSliceCmd(context.Background(), "hmget", key, MarkerField, GuardField)
 }
 
-// ParseState reads the replies to ReadState, or that to ReadMarker. It returns an error if the marker cannot be read.
+// ParseState reads the replies to ReadState, or that to ReadMarker. It returns an error if the
+// marker cannot be read.
 func ParseState(replies []redis.Cmder) (State, error) {
 	if fields, ok := replies[0].(*redis.StringSliceCmd); ok {
 		var values [2]string
@@ -112,8 +115,8 @@ func (s State) Note() (n Note) {
 	return n
 }
 
-// Mark is a call of MarkScript: a compare-and-set of the marker. A nonce that replaces no marker is stored with other last digits, and so
-// cannot have a note.
+// Mark is a call of MarkScript: a compare-and-set of the marker. A nonce that replaces no marker is
+// stored with other last digits, and so cannot have a note.
 type Mark struct {
 	Key      string // of the hash
 	From, To State
@@ -124,7 +127,8 @@ type Mark struct {
 // Swap is a compare-and-set of a text. The zero value compares and sets nothing.
 type Swap struct{ From, To string }
 
-// markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that is there afterwards.
+// markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that
+// is there afterwards.
 const markReplaced = 1
 
 // Commands returns the call, and a read of what its reply leaves out. The script must be loaded.
@@ -150,7 +154,8 @@ func (m Mark) Commands() []redis.Cmder {
 	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField), ReadRoster(m.Key)}
 }
 
-// Result reads the replies to Commands. It returns the state after the call, and whether the call wrote it.
+// Result reads the replies to Commands. It returns the state after the call, and whether the call
+// wrote it.
 func (m Mark) Result(replies []redis.Cmder) (now State, replaced bool, err error) {
 	reply, err := replies[0].(*redis.Cmd).Result()
 	roster, unread := replies[2].(*redis.StringCmd).Result()

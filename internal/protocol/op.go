@@ -1,7 +1,9 @@
-// Package protocol defines what clients and Redis servers exchange: operations, replies, the names of keys and channels, and the
-// scripts that run on the servers. It encodes and decodes, and does no I/O.
+// Package protocol defines what clients and Redis servers exchange: operations, replies, the names
+// of keys and channels, and the scripts that run on the servers. It encodes and decodes, and does
+// no I/O.
 //
-// Clients of different releases share the servers. So what is stored or published there must keep its format.
+// Clients of different releases share the servers. So what is stored or published there must keep
+// its format.
 package protocol
 
 // Op is an operation of the lock script.
@@ -36,7 +38,8 @@ var opNames = [...]string{
 // String returns the operation's name in the script.
 func (o Op) String() string { return opNames[o] }
 
-// Family returns Acquire, Renew or Release for their variants, and otherwise o. Errors, events and logs name the family.
+// Family returns Acquire, Renew or Release for their variants, and otherwise o. Errors, events and
+// logs name the family.
 func (o Op) Family() Op {
 	switch o {
 	case Adopt, Handoff:
@@ -58,8 +61,10 @@ func (o Op) Renews() bool { return o.Family() == Renew }
 // Releases returns whether o removes a token. Pass has none.
 func (o Op) Releases() bool { return o.Family() == Release }
 
-// MayCreate returns whether o can leave a token in a key. The server refuses such a request if it arrives too late.
+// MayCreate returns whether o can leave a token in a key. The server refuses such a request if it
+// arrives too late.
 func (o Op) MayCreate() bool { return o.Acquires() || o.Renews() }
 
-// NeedsKey returns whether o is denied where a key is missing: it continues a lock that is handed off.
+// NeedsKey returns whether o is denied where a key is missing: it continues a lock that is handed
+// off.
 func (o Op) NeedsKey() bool { return o == Adopt || o == Handoff || o == Prolong }

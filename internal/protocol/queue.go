@@ -27,8 +27,8 @@ const (
 
 const maxWaiterLabel = 48 // bytes
 
-// Patience returns how long the nodes wait for a process to answer a wake-up: a round trip, another for the requests before the
-// answer, and time to collect the other nodes' offers.
+// Patience returns how long the nodes wait for a process to answer a wake-up: a round trip, another
+// for the requests before the answer, and time to collect the other nodes' offers.
 func Patience(nodeTimeout time.Duration) time.Duration {
 	return 2*min(nodeTimeout, time.Minute) + OfferLasts
 }
@@ -42,7 +42,8 @@ func NewWaiter(random [8]byte, patience time.Duration, label string) Waiter {
 	return Waiter(WaiterMark + bits + patienceMark + millis + labelMark + WaiterLabel(label))
 }
 
-// IsLegacy returns whether w is of an older client. Those stay in the queue when they take a free key.
+// IsLegacy returns whether w is of an older client. Those stay in the queue when they take a free
+// key.
 func (w Waiter) IsLegacy() bool {
 	process, _, _ := strings.Cut(string(w), labelMark)
 	return !strings.Contains(process, patienceMark)
@@ -85,7 +86,8 @@ func (w Waiter) Label() string {
 	return label
 }
 
-// Place is a position in a queue: a time in microseconds, and a Waiter. Places compare as text, so the earliest is the first.
+// Place is a position in a queue: a time in microseconds, and a Waiter. Places compare as text, so
+// the earliest is the first.
 //
 //	1797564678123456@Jk3tN0p8RsY.host-7:4211
 type Place string
@@ -93,7 +95,8 @@ type Place string
 const (
 	// NoPlace is the place of a call that does not wait. It takes no offered key.
 	NoPlace Place = ""
-	// HeldPlace is the place of a lock that is held on other nodes: before all that wait, and in no queue.
+	// HeldPlace is the place of a lock that is held on other nodes: before all that wait, and in no
+	// queue.
 	HeldPlace Place = "0"
 	// PlaceDigits is the width of a place's time.
 	PlaceDigits = 16
@@ -144,7 +147,8 @@ func (p Place) withoutStanding() string {
 	return strings.TrimLeft(string(p), string(Queued+Fair+FairSubscribing))
 }
 
-// OfferLasts is how long a node keeps a released key for the first waiter. Meanwhile the key's value is that waiter's place: an offer.
+// OfferLasts is how long a node keeps a released key for the first waiter. Meanwhile the key's
+// value is that waiter's place: an offer.
 const OfferLasts = 200 * time.Millisecond
 
 // PollEvery is the longest time between two looks of a waiter at the expiry of its key. An expiry
@@ -157,8 +161,8 @@ func IsOffer(value string) bool {
 	return len(value)-len(rest) == PlaceDigits && strings.HasPrefix(rest, WaiterMark)
 }
 
-// Action is what a release does about the queue of each key, and so about who gets the key next. The zero value is for a caller without
-// a place.
+// Action is what a release does about the queue of each key, and so about who gets the key next.
+// The zero value is for a caller without a place.
 type Action struct{ text string }
 
 // An Action is one of these marks, and then its argument.
@@ -171,7 +175,8 @@ const (
 	GiveBackMark = "<"
 )
 
-// Stay leaves the queue as it is. Like every action with a place, it passes on what was offered to that place.
+// Stay leaves the queue as it is. Like every action with a place, it passes on what was offered to
+// that place.
 func Stay(p Place) Action { return Action{StayMark + p.withoutStanding()} }
 
 // Leave removes p's waiter from the queue.
@@ -180,10 +185,12 @@ func Leave(p Place) Action { return Action{LeaveMark + p.withoutStanding()} }
 // Join puts p into the queue before the key is offered: its call still waits.
 func Join(p Place) Action { return Action{JoinMark + p.withoutStanding()} }
 
-// Retake leaves the key to an acquire with p that follows at once, unless another waiter has an earlier place.
+// Retake leaves the key to an acquire with p that follows at once, unless another waiter has an
+// earlier place.
 func Retake(p Place) Action { return Action{RetakeMark + p.withoutStanding()} }
 
-// Keep offers the key to p if it is free, or prolongs that offer. It wakes nobody, and leaves the queue as it is.
+// Keep offers the key to p if it is free, or prolongs that offer. It wakes nobody, and leaves the
+// queue as it is.
 func Keep(p Place) Action { return Action{KeepMark + p.withoutStanding()} }
 
 // GiveBack returns the key to the token from which Adopt took it, if that try is still open.
@@ -192,7 +199,8 @@ func GiveBack(token string) Action { return Action{GiveBackMark + token} }
 // GivesBack returns whether the action was made by GiveBack.
 func (a Action) GivesBack() bool { return strings.HasPrefix(a.text, GiveBackMark) }
 
-// Deferred returns the action for a release that is repeated later. A place is out of date by then, but a key must still be given back.
+// Deferred returns the action for a release that is repeated later. A place is out of date by then,
+// but a key must still be given back.
 func (a Action) Deferred() Action {
 	if a.GivesBack() {
 		return a

@@ -82,7 +82,8 @@ func TestTheTimeAloneGrantsASingleQuestion(t *testing.T) {
 	require.Equal(t, unexpected, two.Answer(0, int64(7)))
 }
 
-// No reply makes Answer panic, grant what was not granted, or return a number that its callers cannot use.
+// No reply makes Answer panic, grant what was not granted, or return a number that its callers
+// cannot use.
 func FuzzAnswer(f *testing.F) {
 	f.Add(int64(1), int64(1), "votes")
 	f.Add(int64(-1), int64(-1<<63), "redlock/")

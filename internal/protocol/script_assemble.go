@@ -7,15 +7,19 @@ import (
 	"strings"
 )
 
-// assemble returns Lua that does what the libraries followed by main would do, at a lower cost. A server runs a script from its top in
-// every call, and each function that it defines there adds about 1 % to an acquire. So:
+// assemble returns Lua that does what the libraries followed by main would do, at a lower cost. A
+// server runs a script from its top in every call, and each function that it defines there adds
+// about 1 % to an acquire. So:
 //
-//   - A function that main calls, in a line "a, b = f(x)", is inlined there. It must return only in its last line, and must not use the
-//     locals that libraries declare before their first function.
+//   - A function that main calls, in a line "a, b = f(x)", is inlined there. It must return only in
+//     its last line, and must not use the locals that libraries declare before their first
+//     function.
 //   - Any other function is defined when a call first needs it: f(x) becomes _f(7)(x).
-//   - Constants are replaced by their values. Comments and most spaces are dropped, as every new pool loads the script.
+//   - Constants are replaced by their values. Comments and most spaces are dropped, as every new
+//     pool loads the script.
 //
-// It works on text, and panics on Lua for which that is not enough. Names that begin with an underscore are its own.
+// It works on text, and panics on Lua for which that is not enough. Names that begin with an
+// underscore are its own.
 func assemble(constants map[string]any, main string, libraries ...string) string {
 	names := map[string]string{}
 	for name, value := range constants {
@@ -59,8 +63,9 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 	return script.String()
 }
 
-// cutWord cuts off a string, a field, a name (with the parenthesis if it is called), an operator (without its spaces), or else one byte.
-// A regular expression would allocate 40 MB under the race detector.
+// cutWord cuts off a string, a field, a name (with the parenthesis if it is called), an operator
+// (without its spaces), or else one byte. A regular expression would allocate 40 MB under the race
+// detector.
 func cutWord(code string) (word, rest string) {
 	name, operator := strings.TrimPrefix(code, "."), strings.TrimPrefix(code, " ")
 	afterName, afterOperator := strings.TrimLeftFunc(name, isInNames), strings.TrimLeftFunc(operator, isInOperators)
@@ -106,7 +111,8 @@ const loader = `local function _f(_n)
 end
 `
 
-// search returns a binary search that sets _g to function _n. first is the number of definitions[0].
+// search returns a binary search that sets _g to function _n. first is the number of
+// definitions[0].
 func search(definitions []string, first int) string {
 	half := len(definitions) / 2
 	if half == 0 {
@@ -115,7 +121,8 @@ func search(definitions []string, first int) string {
 	return fmt.Sprintf("if _n < %d then %s else %s end", first+half, search(definitions[:half], first), search(definitions[half:], first+half))
 }
 
-// inline replaces the call of a function by its body. The results pass through __a, __b, as the body may have its own a and b.
+// inline replaces the call of a function by its body. The results pass through __a, __b, as the
+// body may have its own a and b.
 func inline(code, name, definition string) string {
 	before, after, _ := strings.Cut(code, " = "+name+"(")
 	line := strings.LastIndex(before, "\n") + 1

@@ -10,8 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// The golden files are byte for byte what servers run. A diff shows the effect of a changed constant or assembler, and the line
-// number in a server's error refers to them.
+// The golden files are byte for byte what servers run. A diff shows the effect of a changed
+// constant or assembler, and the line number in a server's error refers to them.
 func TestAssembledScriptsMatchTheirGoldenFiles(t *testing.T) {
 	for name, script := range map[string]*protocol.Script{
 		"lock": protocol.LockScript(), "mark": protocol.MarkScript(), "guard": protocol.GuardScript(), "revoke": protocol.RevokeScript(),

@@ -10,7 +10,8 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
+// To Lua, a misspelt constant, function or variable is a global. A server would report it only when
+// its line runs.
 func TestScriptsHaveNoUnknownNames(t *testing.T) {
 	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs pcall")
 	for _, script := range []*Script{LockScript(), MarkScript(), GuardScript(), RevokeScript()} {
@@ -35,7 +36,8 @@ func libraries(t *testing.T) (texts []string) {
 	return texts
 }
 
-// UseLockScriptAsWritten replaces LockScript, until the test ends, by its files one after the other: nothing is inlined or defined late.
+// UseLockScriptAsWritten replaces LockScript, until the test ends, by its files one after the
+// other: nothing is inlined or defined late.
 func UseLockScriptAsWritten(t *testing.T) {
 	main, err := fs.ReadFile(luaFiles, "lock.lua")
 	require.NoError(t, err)

@@ -9,10 +9,11 @@ import (
 
 const sha1BlockSize = 64
 
-// SHA1Hex returns the SHA-1 of text (FIPS 180-4, section 6.1) in lower-case hex. That is the name that Redis gives to a script, and
-// what redis.sha1hex returns in one. These names protect nothing.
+// SHA1Hex returns the SHA-1 of text (FIPS 180-4, section 6.1) in lower-case hex. That is the name
+// that Redis gives to a script, and what redis.sha1hex returns in one. These names protect nothing.
 //
-// crypto/sha1 panics under GODEBUG=fips140=only. From Go 1.26 on, fips140.WithoutEnforcement can replace this function.
+// crypto/sha1 panics under GODEBUG=fips140=only. From Go 1.26 on, fips140.WithoutEnforcement can
+// replace this function.
 func SHA1Hex(text string) string {
 	padded := append([]byte(text), 0x80)
 	for len(padded)%sha1BlockSize != sha1BlockSize-8 {

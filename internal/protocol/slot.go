@@ -15,8 +15,9 @@ type Slot struct {
 	Index  int    // among the slots of its cluster that are nodes, from 0
 }
 
-// SlotOf returns the slot of one of a cluster's votes. It must not depend on the topology, or clients would disagree. Slots that are
-// evenly apart are on different masters if those own equal ranges.
+// SlotOf returns the slot of one of a cluster's votes. It must not depend on the topology, or
+// clients would disagree. Slots that are evenly apart are on different masters if those own equal
+// ranges.
 func SlotOf(prefix Keyspace, vote, votes int) Slot {
 	number := (int(crc16(prefix)) + vote*Slots/votes) % Slots
 	var digits [8]byte
@@ -41,7 +42,8 @@ func (s Slot) LockScript() *Script {
 	return LockScript()
 }
 
-// Messaging returns the commands that publish and subscribe. In a cluster only SPUBLISH tells whether anybody listens.
+// Messaging returns the commands that publish and subscribe. In a cluster only SPUBLISH tells
+// whether anybody listens.
 func (s Slot) Messaging() (publish, subscribe string) {
 	if s.InCluster() {
 		return "spublish", "ssubscribe"

@@ -7,10 +7,12 @@ import (
 	"strings"
 )
 
-// CallSite is a line of code, for warnings about a program that uses the library. It is cheap to note, and only looked up where it is shown.
+// CallSite is a line of code, for warnings about a program that uses the library. It is cheap to
+// note, and only looked up where it is shown.
 type CallSite uintptr
 
-// Caller is the line that called the function which called Caller, or, for up above 0, a function so many calls above that.
+// Caller is the line that called the function which called Caller, or, for up above 0, a function
+// so many calls above that.
 func Caller(up int) CallSite {
 	var at [1]uintptr
 	runtime.Callers(3+up, at[:])
@@ -25,7 +27,8 @@ func (l CallSite) String() string {
 
 func fileAndLine(f runtime.Frame) string { return f.File + ":" + strconv.Itoa(f.Line) }
 
-// CallerOutside is the innermost line on this goroutine's stack that is not in the package with this import path.
+// CallerOutside is the innermost line on this goroutine's stack that is not in the package with
+// this import path.
 func CallerOutside(pkg string) string {
 	for f := range frames() {
 		if !strings.HasPrefix(f.Function, pkg+".") {
@@ -62,7 +65,8 @@ func frames() iter.Seq[runtime.Frame] {
 	}
 }
 
-// PanicSite is where the panic began that a deferred function has just recovered; to be called by that, or by what it calls.
+// PanicSite is where the panic began that a deferred function has just recovered; to be called by
+// that, or by what it calls.
 func PanicSite() string {
 	panicked := false
 	for f := range frames() {

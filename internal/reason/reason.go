@@ -1,5 +1,6 @@
-// Package reason says why a node did not grant, as text that is safe to show: short, without passwords, and never taken by
-// errors.Is for an error of the caller's own. It also names the line of a user's program that a warning is about.
+// Package reason says why a node did not grant, as text that is safe to show: short, without
+// passwords, and never taken by errors.Is for an error of the caller's own. It also names the line
+// of a user's program that a warning is about.
 package reason
 
 import (
@@ -22,7 +23,8 @@ type Text string
 // Error is the text.
 func (t Text) Error() string { return string(t) }
 
-// Symptom is the reason of a node that may only have failed because others have. A message leaves it out if those alone explain the failure.
+// Symptom is the reason of a node that may only have failed because others have. A message leaves
+// it out if those alone explain the failure.
 type Symptom string
 
 // Error is the text.
@@ -56,7 +58,8 @@ type Server string
 // position is how Redis 6 begins an error of a script: with the line that failed, once or twice.
 var position = regexp.MustCompile(`^(ERR Error running script \(call to \w+\): )?(@user_script: ?\d+: )+-?`)
 
-// ServerText is an error that a server has replied, without the position in a script that Redis 6 puts before it.
+// ServerText is an error that a server has replied, without the position in a script that Redis 6
+// puts before it.
 func ServerText(text string) Server {
 	return Server(strings.TrimSpace(position.ReplaceAllString(text, "")))
 }
@@ -67,8 +70,8 @@ func (s Server) Error() string { return string(s) }
 // RedisError makes it a redis.Error.
 func (Server) RedisError() {}
 
-// Of makes any error safe to show as a node's reason. What a server said keeps its type; everything else becomes text, so
-// that a timeout of the connection never looks like one of the caller's.
+// Of makes any error safe to show as a node's reason. What a server said keeps its type; everything
+// else becomes text, so that a timeout of the connection never looks like one of the caller's.
 func Of(err error) error {
 	if err == nil {
 		return Unexpected
@@ -83,8 +86,8 @@ func Of(err error) error {
 	return Text(err.Error())
 }
 
-// WithoutSecrets makes a connection's error safe to show: a server that does not know AUTH or HELLO quotes their
-// arguments. What a server said stays a redis.Error.
+// WithoutSecrets makes a connection's error safe to show: a server that does not know AUTH or HELLO
+// quotes their arguments. What a server said stays a redis.Error.
 func WithoutSecrets(err error, secrets ...string) error {
 	text := err.Error()
 	if i := strings.Index(text, ", with args beginning with"); i >= 0 {
@@ -105,7 +108,8 @@ func WithoutSecrets(err error, secrets ...string) error {
 // longSecret is the length from which a secret is no part of another word by chance.
 const longSecret = 8
 
-// Hide replaces secrets by ***. A short one is replaced only as a whole word: "***sername" is hard to read, and gives the secret away.
+// Hide replaces secrets by ***. A short one is replaced only as a whole word: "***sername" is hard
+// to read, and gives the secret away.
 func Hide(text string, secrets ...string) string {
 	hidden := make([]bool, len(text)) // secrets may overlap
 	for _, s := range secrets {

@@ -8,7 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Explained is a reason with a short text for the error of a call, and a longer one for an operator who checks the node.
+// Explained is a reason with a short text for the error of a call, and a longer one for an operator
+// who checks the node.
 type Explained struct {
 	Text, Detail string
 	Cause        error // what the server has said; nil if nothing
@@ -34,8 +35,9 @@ const NoTime = "ERR TIME has failed in a script: "
 // UndeclaredKeys is the fault of a server that lets a script use only the keys in KEYS.
 const UndeclaredKeys = "its scripts may not use undeclared keys"
 
-// Explain returns what a server's error means for locks and what to do, where its own words do not say that. It returns any other reason
-// as it is. The text still begins with an error code, by which callers tell a fault that lasts from one that passes.
+// Explain returns what a server's error means for locks and what to do, where its own words do not
+// say that. It returns any other reason as it is. The text still begins with an error code, by
+// which callers tell a fault that lasts from one that passes.
 func Explain(why error) error {
 	if _, done := why.(Explained); done || why == nil {
 		return why
@@ -58,7 +60,8 @@ func Explain(why error) error {
 	return why
 }
 
-// deniedInScript matches an ACL's refusal within a script. Redis up to 7.0 says the former, later ones and Valkey the latter.
+// deniedInScript matches an ACL's refusal within a script. Redis up to 7.0 says the former, later
+// ones and Valkey the latter.
 var deniedInScript = regexp.MustCompile(`The user executing the script can't|ACL failure in script`)
 
 // IsDenied returns whether an ACL has refused a command, a key or a channel.
@@ -66,14 +69,16 @@ func IsDenied(err error) bool {
 	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || isReply(err) && deniedInScript.MatchString(err.Error()))
 }
 
-// DeniesAccess returns whether an ACL has refused a key or a channel. A server looks at those only if it allows the command.
+// DeniesAccess returns whether an ACL has refused a key or a channel. A server looks at those only
+// if it allows the command.
 func DeniesAccess(err error) bool {
 	return IsDenied(err) && (strings.Contains(err.Error(), "to access") || strings.Contains(err.Error(), "can't access"))
 }
 
 var deniedCommand = regexp.MustCompile(`to run the '([\w|]{1,20})' command`)
 
-// DeniedCommand returns the command that an ACL has refused, as its rules spell it; "" if the error names none.
+// DeniedCommand returns the command that an ACL has refused, as its rules spell it; "" if the error
+// names none.
 func DeniedCommand(err error) string {
 	if found := deniedCommand.FindStringSubmatch(err.Error()); found != nil {
 		return found[1]

@@ -26,7 +26,8 @@ func (w Wait) Error() string {
 	return text
 }
 
-// Alike returns whether a message may give one of two reasons for both. Waits that began together differ by some round trips.
+// Alike returns whether a message may give one of two reasons for both. Waits that began together
+// differ by some round trips.
 func Alike(a, b error) bool {
 	x, waits := a.(Wait)
 	if y, ok := b.(Wait); waits && ok {

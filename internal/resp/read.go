@@ -1,5 +1,5 @@
-// Package resp reads and writes the Redis protocol, RESP2 and RESP3, for fake servers, proxies and tests. The library does not use it, so a
-// mistake here cannot hide the same mistake there.
+// Package resp reads and writes the Redis protocol, RESP2 and RESP3, for fake servers, proxies and
+// tests. The library does not use it, so a mistake here cannot hide the same mistake there.
 package resp
 
 import (

@@ -2,8 +2,9 @@ package resp
 
 import "bytes"
 
-// Scanner finds the ends of values in a stream that passes by in pieces. It never waits for input and never fails, because a proxy must
-// pass on whatever comes: a line that is not RESP counts as a value.
+// Scanner finds the ends of values in a stream that passes by in pieces. It never waits for input
+// and never fails, because a proxy must pass on whatever comes: a line that is not RESP counts as a
+// value.
 type Scanner struct {
 	line   []byte // the beginning of a line that is not complete
 	body   int    // how many bytes of a string are missing
@@ -17,8 +18,8 @@ func (s *Scanner) Idle() bool { return s.values == 0 }
 // Push returns whether the latest value is a push message, not a reply.
 func (s *Scanner) Push() bool { return s.push }
 
-// Next reads data, which must not be empty, up to the end of the present value. It returns how many bytes that took, and whether the value
-// is complete.
+// Next reads data, which must not be empty, up to the end of the present value. It returns how many
+// bytes that took, and whether the value is complete.
 func (s *Scanner) Next(data []byte) (used int, done bool) {
 	if s.Idle() {
 		s.values, s.push = 1, data[0] == '>'

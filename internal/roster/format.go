@@ -19,7 +19,8 @@ const (
 
 	recordLen = 4             // numbers in a record
 	claimLen  = 2 + recordLen // numbers in the server's own claim
-	// maxGeneration is the generation from which on a record counts as damaged, so that the next generation cannot overflow.
+	// maxGeneration is the generation from which on a record counts as damaged, so that the next
+	// generation cannot overflow.
 	maxGeneration = 1 << 62
 )
 
@@ -54,8 +55,9 @@ func (r Record) append(text []byte) []byte {
 // checksum returns the last field of a roster that begins with text, including the space before it.
 func checksum(text string) string { return fmt.Sprintf(" %08x", crc32.ChecksumIEEE([]byte(text))) }
 
-// Parse reads a stored roster of a keyspace with so many seats. An empty text gives the zero Roster. So does a roster with another number of
-// seats, which is left from earlier settings. The error says what an operator should know of a text that cannot be read.
+// Parse reads a stored roster of a keyspace with so many seats. An empty text gives the zero
+// Roster. So does a roster with another number of seats, which is left from earlier settings. The
+// error says what an operator should know of a text that cannot be read.
 func Parse(text string, seats int) (Roster, error) {
 	if text == "" {
 		return Roster{}, nil
@@ -68,7 +70,8 @@ func Parse(text string, seats int) (Roster, error) {
 	records := make(Seats, 0, 1+seats)
 	for n := numbers[claimLen-recordLen:]; len(n) > 0; n = n[recordLen:] {
 		r := Record{int64(n[0]), ID(n[1]), ID(n[2]), Entry(n[3])}
-		// The generation and the entry must be in range. Only a vacant record may lack a generation, a run or an entry.
+		// The generation and the entry must be in range. Only a vacant record may lack a
+		// generation, a run or an entry.
 		if n[0] >= maxGeneration || n[3] > uint64(entryContender) || min(n[0], n[1], n[3]) == 0 && !r.isVacant() {
 			return Roster{}, errDamaged
 		}
@@ -80,7 +83,8 @@ func Parse(text string, seats int) (Roster, error) {
 	return Roster{records[1:], Claim{records[0], int(numbers[0]), numbers[1] == 1}}, nil
 }
 
-// parseNumbers checks the format, the checksum and the length of a stored roster, and returns all its numbers but the checksum.
+// parseNumbers checks the format, the checksum and the length of a stored roster, and returns all
+// its numbers but the checksum.
 func parseNumbers(text string) (numbers []uint64, _ error) {
 	if strings.HasPrefix(text, anyFormat) && !strings.HasPrefix(text+" ", format) {
 		return nil, errNewer

@@ -26,7 +26,8 @@ var (
 
 func at(d time.Duration) clock.Instant { return clock.At(d) }
 
-// tableOf returns a table that has read the first rosters of a and b, and this text on the third server.
+// tableOf returns a table that has read the first rosters of a and b, and this text on the third
+// server.
 func tableOf(run ID, text string) *SeatTable {
 	t := NewSeatTable(names, term, guard)
 	t.Read(0, Reading{Run: a, Text: first[0].String()}, clockAt(0))
@@ -194,7 +195,8 @@ func TestARunThatLeavesItsNodeUnwitnessedLeavesALapse(t *testing.T) {
 	}
 }
 
-// With an earlier reading of the clock, the evicted server could be asked, and counted, after the end of its lapse.
+// With an earlier reading of the clock, the evicted server could be asked, and counted, after the
+// end of its lapse.
 func TestALapseEndsOnlyWhenTheOldStatusIsOutOfReach(t *testing.T) {
 	table, unlocked := tableOf(c, first[2].String()), false
 	table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(2 * term)}, func() clock.Instant {

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Connections are those to the master that the Sentinels named last. They end with its term, for a client that cannot reach the
-// successor would otherwise keep using them.
+// Connections are those to the master that the Sentinels named last. They end with its term, for a
+// client that cannot reach the successor would otherwise keep using them.
 type Connections struct {
 	mu     sync.Mutex // guards the fields below
 	master string
@@ -19,8 +19,8 @@ type Connections struct {
 
 type connectionsKey struct{}
 
-// Adopt returns a copy of o. If o is from Options, the copy's dialer adds its connections to cs. So the poll of a client also ends the
-// connections of the clients that it has replaced.
+// Adopt returns a copy of o. If o is from Options, the copy's dialer adds its connections to cs. So
+// the poll of a client also ends the connections of the clients that it has replaced.
 func (cs *Connections) Adopt(o *redis.Options) *redis.Options {
 	adopted := *o
 	adopted.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -29,7 +29,8 @@ func (cs *Connections) Adopt(o *redis.Options) *redis.Options {
 	return &adopted
 }
 
-// keepOnly closes the connections unless they lead to this master, which may be "". track adds a new connection to it.
+// keepOnly closes the connections unless they lead to this master, which may be "". track adds a
+// new connection to it.
 func (cs *Connections) keepOnly(master string) (track func(net.Conn) net.Conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -12,24 +12,29 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// A failover client of go-redis asks one Sentinel, and chooses another only if that one fails while the caller's ctx is live. A frozen one
-// fails after four read timeouts, when no dial's ctx is live any more. So the client asks it for ever, and it has no method to stop that.
-// But a call whose ctx has ended for a reason other than cancellation or a deadline makes it drop its Sentinel at once, and dials nothing.
+// A failover client of go-redis asks one Sentinel, and chooses another only if that one fails while
+// the caller's ctx is live. A frozen one fails after four read timeouts, when no dial's ctx is live
+// any more. So the client asks it for ever, and it has no method to stop that. But a call whose ctx
+// has ended for a reason other than cancellation or a deadline makes it drop its Sentinel at once,
+// and dials nothing.
 //
-// Choosing again takes a read timeout, since the client waits for the frozen one too. Other calls that wait meanwhile run out of time, and
-// drop the new choice. So after a timeout one call at a time probes the client.
+// Choosing again takes a read timeout, since the client waits for the frozen one too. Other calls
+// that wait meanwhile run out of time, and drop the new choice. So after a timeout one call at a
+// time probes the client.
 
 // FailoverAddr is the Addr of every client that redis.NewFailoverClient makes.
 const FailoverAddr = "FailoverClient"
 
 const (
-	// slowAnswer is how long a call may take after one that timed out, before its Sentinel is dropped.
+	// slowAnswer is how long a call may take after one that timed out, before its Sentinel is
+	// dropped.
 	slowAnswer = time.Second
 	// defaultReadTimeout is that of go-redis.
 	defaultReadTimeout = 5 * time.Second
 )
 
-// OfClient returns the options of a user's failover client, with a dialer that a frozen Sentinel does not block for good.
+// OfClient returns the options of a user's failover client, with a dialer that a frozen Sentinel
+// does not block for good.
 func OfClient(client *redis.Options) *redis.Options {
 	o, r := *client, NewRescue(client.DialTimeout, client.ReadTimeout)
 	o.Dialer = func(ctx context.Context, network, addr string) (nc net.Conn, err error) {
@@ -46,7 +51,8 @@ func OfClient(client *redis.Options) *redis.Options {
 	return &o
 }
 
-// Rescue watches the calls by which one failover client asks its Sentinel. It is safe for concurrent use.
+// Rescue watches the calls by which one failover client asks its Sentinel. It is safe for
+// concurrent use.
 type Rescue struct {
 	slowest time.Duration // so long a healthy call may take
 	pause   time.Duration // between drops, and how long a probe that hangs keeps other calls out
@@ -71,8 +77,9 @@ func NewRescue(dialTimeout, readTimeout time.Duration) *Rescue {
 	return &Rescue{slowest: dialTimeout, pause: 3 * cmp.Or(max(readTimeout, 0), defaultReadTimeout), calls: map[*call]bool{}}
 }
 
-// Call calls ask. If that is slow after a call that timed out, it calls again beside it, with a ctx that makes the client drop its Sentinel.
-// again must do what ask does, and discard the result. Both have returned when Call does.
+// Call calls ask. If that is slow after a call that timed out, it calls again beside it, with a ctx
+// that makes the client drop its Sentinel. again must do what ask does, and discard the result.
+// Both have returned when Call does.
 func (r *Rescue) Call(ctx context.Context, ask func(context.Context) error, again func(context.Context)) error {
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -150,7 +157,8 @@ func (r *Rescue) dropIfSlow(ctx context.Context, probe *call, again func(context
 	}
 }
 
-// prepareDrop returns whether a drop is due. If so it ends the calls from before the probe, which would outlive the old Sentinel.
+// prepareDrop returns whether a drop is due. If so it ends the calls from before the probe, which
+// would outlive the old Sentinel.
 func (r *Rescue) prepareDrop(probe *call) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,9 +20,10 @@ import (
 // defaultDialTimeout is that of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// Options returns options whose Dialer asks o's Sentinels for the master, and dials it. A dial that finds the master replaced, or cut off,
-// closes the earlier connections. Nothing runs between dials, so nothing needs closing. Their Addr is only a name: master@first-sentinel.
-// They always lead to the master, whatever o says about replicas.
+// Options returns options whose Dialer asks o's Sentinels for the master, and dials it. A dial that
+// finds the master replaced, or cut off, closes the earlier connections. Nothing runs between
+// dials, so nothing needs closing. Their Addr is only a name: master@first-sentinel. They always
+// lead to the master, whatever o says about replicas.
 func Options(o *redis.FailoverOptions) *redis.Options {
 	username, password := o.SentinelUsername, o.SentinelPassword
 	return OptionsWithLogin(o, func() (string, string) { return username, password })
@@ -86,9 +87,10 @@ func (g *group) dialMaster(ctx context.Context, open *Connections) (net.Conn, er
 	return track(nc), nil
 }
 
-// poll asks all Sentinels at once, and returns as soon as a majority agrees. Without one, it decides by the views that it has after half
-// of the dial timeout; the master needs the other half. It decides nothing if ctx ends first, or if no Sentinel has a view. Its
-// goroutines have ended when it returns.
+// poll asks all Sentinels at once, and returns as soon as a majority agrees. Without one, it
+// decides by the views that it has after half of the dial timeout; the master needs the other half.
+// It decides nothing if ctx ends first, or if no Sentinel has a view. Its goroutines have ended
+// when it returns.
 func (g *group) poll(ctx context.Context) (p poll, decided bool) {
 	type answer struct {
 		sentinel int

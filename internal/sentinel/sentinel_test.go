@@ -52,7 +52,8 @@ func restricted(f fake) fake {
 }
 func broken(reply string) fake { return replying(stale(0), reply, "get-master-addr-by-name") }
 
-// watchedBy returns options for Sentinels s0, s1 and so on, and where they note the other address that was dialled last.
+// watchedBy returns options for Sentinels s0, s1 and so on, and where they note the other address
+// that was dialled last.
 func watchedBy(sentinels ...fake) (o *redis.FailoverOptions, dialled *string) {
 	o, dialled = &redis.FailoverOptions{MasterName: "locks"}, new(string)
 	for i := range sentinels {

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// maxSilence is how long a Sentinel may not have heard another one, which sends a hello every 2 s, or a replica, which it pings every second.
+// maxSilence is how long a Sentinel may not have heard another one, which sends a hello every 2 s,
+// or a replica, which it pings every second.
 const maxSilence = 5 * time.Second
 
 // view is what one Sentinel knows of a master.
@@ -23,16 +24,20 @@ type view struct {
 	lacksReplica  bool   // a replica is silent, or has become a master
 }
 
-// isCutOff returns whether a failover may have happened without this Sentinel. That takes a majority of the Sentinels and one replica.
-// A Sentinel learns of it from the hellos of the others, which arrive directly and through every replica.
+// isCutOff returns whether a failover may have happened without this Sentinel. That takes a
+// majority of the Sentinels and one replica. A Sentinel learns of it from the hellos of the others,
+// which arrive directly and through every replica.
 func (v view) isCutOff() bool { return v.silent > v.heard && v.lacksReplica }
 
-// hearsMajority returns whether the Sentinel has others, and the recent configuration of a majority.
+// hearsMajority returns whether the Sentinel has others, and the recent configuration of a
+// majority.
 func (v view) hearsMajority() bool { return v.heard > max(v.silent, 1) }
 
-// readView asks a Sentinel, in one round trip. Only the address is required: an ACL rule may deny the rest.
+// readView asks a Sentinel, in one round trip. Only the address is required: an ACL rule may deny
+// the rest.
 func readView(ctx context.Context, c *redis.Client, name string) (view, error) {
-	// The address comes last, so it is no older than the rest. During a failover, SENTINEL MASTER shows the old address with the new epoch.
+	// The address comes last, so it is no older than the rest. During a failover, SENTINEL MASTER
+	// shows the old address with the new epoch.
 	config := redis.NewCmd(ctx, "sentinel", "master", name)
 	others := redis.NewCmd(ctx, "sentinel", "sentinels", name)
 	replicas := redis.NewCmd(ctx, "sentinel", "replicas", name)

@@ -14,12 +14,13 @@ import (
 // rule is a pattern of keys or channels that our user needs. The zero value is one that it has.
 type rule struct {
 	pattern string
-	// unless is set if all commands that would show it are refused themselves. It cannot be granted just in case: Redis refuses to add a
-	// pattern to a user that has them all.
+	// unless is set if all commands that would show it are refused themselves. It cannot be granted
+	// just in case: Redis refuses to add a pattern to a user that has them all.
 	unless string
 }
 
-// keysRule returns the pattern for a keyspace. Without a prefix, the names of the locks are the user's own business.
+// keysRule returns the pattern for a keyspace. Without a prefix, the names of the locks are the
+// user's own business.
 func keysRule(keys protocol.Keyspace, tried []redis.Cmder) rule {
 	pattern := keys.Pattern("*")
 	if keys == "" {
@@ -48,7 +49,8 @@ func ruleFor(pattern, kind string, tried []redis.Cmder) rule {
 	return rule{pattern, "it may use all " + kind}
 }
 
-// lacking returns which permissions our user needs for cmds, and the effect unless that is empty; nil if it has them all.
+// lacking returns which permissions our user needs for cmds, and the effect unless that is empty;
+// nil if it has them all.
 func lacking(cmds []redis.Cmder, access rule, effect string) error {
 	var rules []string
 	for _, cmd := range cmds {
@@ -77,7 +79,8 @@ func aclName(cmd redis.Cmder) string {
 	return cmd.Name()
 }
 
-// ExplainLogin returns what to grant if an ACL has refused a command of the login, such as SELECT, and any other reason as it is.
+// ExplainLogin returns what to grant if an ACL has refused a command of the login, such as SELECT,
+// and any other reason as it is.
 func ExplainLogin(why error) error {
 	if !reason.IsDenied(why) || reason.DeniedCommand(why) == "" {
 		return why

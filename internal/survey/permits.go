@@ -12,18 +12,21 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// slowStart is the extra time for asking about all permits at once: a new connection needs several round trips for so many bytes.
+// slowStart is the extra time for asking about all permits at once: a new connection needs several
+// round trips for so many bytes.
 const slowStart = time.Second
 
 type limitKey struct{}
 
-// UpToPermits returns a ctx under which FindPermits asks only about the first n. It is for a caller that knows n, and inspects often.
+// UpToPermits returns a ctx under which FindPermits asks only about the first n. It is for a caller
+// that knows n, and inspects often.
 func UpToPermits(ctx context.Context, n int) context.Context {
 	return context.WithValue(ctx, limitKey{}, n)
 }
 
-// FindPermits returns the permits from 1 on for which any node has a key, as resources. The nodes do not know how many a semaphore has, and
-// our user may not SCAN, so it asks about each that there can be.
+// FindPermits returns the permits from 1 on for which any node has a key, as resources. The nodes
+// do not know how many a semaphore has, and our user may not SCAN, so it asks about each that there
+// can be.
 func (s *Survey) FindPermits(semaphore string) []string {
 	most, limited := s.ctx.Value(limitKey{}).(int)
 	if !limited {
@@ -72,7 +75,8 @@ func (s *Survey) ScanPermits(pattern string) map[string][]string {
 // Batch is how many permits or semaphores to Look at in one go.
 const Batch = 128
 
-// Resources returns the given semaphores, and then the other resources that match a pattern and have a key on any node. Each comes once.
+// Resources returns the given semaphores, and then the other resources that match a pattern and
+// have a key on any node. Each comes once.
 func (s *Survey) Resources(pattern string, semaphores []string) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		sources := []iter.Seq[[]string]{slices.Chunk(semaphores, Batch)}

@@ -1,4 +1,5 @@
-// Package survey looks at all nodes for an operator. It has connections of its own, takes no part in locks, and works while no node has a vote.
+// Package survey looks at all nodes for an operator. It has connections of its own, takes no part
+// in locks, and works while no node has a vote.
 package survey
 
 import (
@@ -29,7 +30,8 @@ type Survey struct {
 	cancel context.CancelFunc
 }
 
-// Open connects to all nodes. Once a majority is connected, the others have only patience left. ctx, or closing, ends the survey.
+// Open connects to all nodes. Once a majority is connected, the others have only patience left.
+// ctx, or closing, ends the survey.
 func Open(ctx context.Context, nodes []*node.Node, c clock.Clock, patience time.Duration, closing <-chan struct{}) *Survey {
 	s := &Survey{Nodes: make([]*node.Session, len(nodes)), Silent: make([]error, len(nodes)), clock: c}
 	s.ctx, s.cancel = context.WithCancel(ctx)
@@ -68,7 +70,8 @@ func Open(ctx context.Context, nodes []*node.Node, c clock.Clock, patience time.
 	return s
 }
 
-// silenceTwins leaves each server one name: the one under which the pool uses it, or else the first.
+// silenceTwins leaves each server one name: the one under which the pool uses it, or else the
+// first.
 func (s *Survey) silenceTwins(nodes []*node.Node) {
 	used := make([]protocol.ServerID, len(nodes))
 	for i, n := range nodes {
@@ -108,7 +111,8 @@ func (s *Survey) Close() {
 // Time returns the nodes' time.
 func (s *Survey) Time() time.Time { return s.clocks.Time(s.clock.Mono()) }
 
-// Each calls f for all nodes that answer, at once, and waits. A node for which f fails is silent from then on.
+// Each calls f for all nodes that answer, at once, and waits. A node for which f fails is silent
+// from then on.
 func (s *Survey) Each(f func(i int, c *node.Session) error) {
 	var all sync.WaitGroup
 	for i, c := range s.Nodes {
@@ -119,7 +123,8 @@ func (s *Survey) Each(f func(i int, c *node.Session) error) {
 	all.Wait()
 }
 
-// IncludeForbidden makes Each call f also for the nodes whose ACL refuses what a connection needs. Their sessions have no clock.
+// IncludeForbidden makes Each call f also for the nodes whose ACL refuses what a connection needs.
+// Their sessions have no clock.
 func (s *Survey) IncludeForbidden() {
 	for i, c := range s.Nodes {
 		if c != nil && c.Forbidden != nil {
@@ -128,7 +133,8 @@ func (s *Survey) IncludeForbidden() {
 	}
 }
 
-// Scan returns the names of the resources that node i has keys for, in batches. A name may come twice.
+// Scan returns the names of the resources that node i has keys for, in batches. A name may come
+// twice.
 func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		for cursor := uint64(0); s.Silent[i] == nil; {
@@ -175,7 +181,8 @@ type Key struct {
 // mostWaiting is how many waiting processes are read.
 const mostWaiting = 100
 
-// Look asks all nodes about resources. The result has the nodes first, and nil for those that do not answer.
+// Look asks all nodes about resources. The result has the nodes first, and nil for those that do
+// not answer.
 func (s *Survey) Look(resources []string) [][]Key {
 	all := make([][]Key, len(s.Nodes))
 	s.Each(func(i int, c *node.Session) error {

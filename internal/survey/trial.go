@@ -23,12 +23,14 @@ type Trial struct {
 // trialName is the reserved key, channel, stripe and token of a trial. The key never exists.
 const trialName = "check"
 
-// noScript is the digest of no script. A real one is no test of the permission for EVALSHA, for it also fails with each of its commands.
+// noScript is the digest of no script. A real one is no test of the permission for EVALSHA, for it
+// also fails with each of its commands.
 const noScript = "0000000000000000000000000000000000000000"
 
-// TryLocking tries the lock script and every command that locks need. It changes no data, so it leaves nothing behind whatever the server
-// refuses: each write is one that finds nothing to do, which a server checks like any other. forVote are the commands, with their replies,
-// that the node's vote needs besides.
+// TryLocking tries the lock script and every command that locks need. It changes no data, so it
+// leaves nothing behind whatever the server refuses: each write is one that finds nothing to do,
+// which a server checks like any other. forVote are the commands, with their replies, that the
+// node's vote needs besides.
 func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	key, channel, script := c.Keys.Own(trialName), c.Keys.Channel(trialName), trialCall(c.Keys)
 	if c.Guarded { // a call that expects no marker is best effort, and does without TIME
@@ -70,8 +72,9 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	return t
 }
 
-// trialCall returns an acquire that comes too late, and the release of a waiter that has no place. The script reads the clock and our hash
-// for the first, and uses a queue, whose key it is not given, for the second.
+// trialCall returns an acquire that comes too late, and the release of a waiter that has no place.
+// The script reads the clock and our hash for the first, and uses a queue, whose key it is not
+// given, for the second.
 func trialCall(keys protocol.Keyspace) *protocol.Call {
 	key := []string{keys.Own(trialName)}
 	return &protocol.Call{State: keys.State(), Latest: -1, Questions: []*protocol.Question{
@@ -110,7 +113,8 @@ func absent(cmds []redis.Cmder) error {
 	return nil
 }
 
-// refusedAcquire returns why the script did not get as far as to find the acquire of trialCall late; nil if it did.
+// refusedAcquire returns why the script did not get as far as to find the acquire of trialCall
+// late; nil if it did.
 func refusedAcquire(script *protocol.Call, run *redis.Cmd) error {
 	why := run.Err()
 	if why == nil {

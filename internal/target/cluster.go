@@ -19,7 +19,8 @@ import (
 	"github.com/redlock/redlock/internal/sentinel"
 )
 
-// A ClusterClient is only a description. Its own idea of the topology may be a minute old, and it follows redirections.
+// A ClusterClient is only a description. Its own idea of the topology may be a minute old, and it
+// follows redirections.
 
 // ofCluster returns a cluster as one entry of a list, without its slots.
 func ofCluster(o *redis.ClusterOptions) (Target, error) {
@@ -83,8 +84,8 @@ func rescuedMaster(o *redis.ClusterOptions) func(context.Context) (string, error
 	}
 }
 
-// soleMaster asks the callback of a client such as NewFailoverClusterClient makes. Its master is a standalone server, and must have the same
-// keys as for a FailoverClient.
+// soleMaster asks the callback of a client such as NewFailoverClusterClient makes. Its master is a
+// standalone server, and must have the same keys as for a FailoverClient.
 func soleMaster(ctx context.Context, o *redis.ClusterOptions) (addr string, _ error) {
 	spans, err := o.ClusterSlots(ctx)
 	if err != nil {
@@ -111,14 +112,16 @@ func sharedOptions(o *redis.ClusterOptions, addr string) redis.Options {
 	return *shared
 }
 
-// serverOptions has the options for each server of a cluster. The user's NewClient may change them. It is called once for an address,
-// as by go-redis, unless it hangs or panics: it may register metrics.
+// serverOptions has the options for each server of a cluster. The user's NewClient may change them.
+// It is called once for an address, as by go-redis, unless it hangs or panics: it may register
+// metrics.
 type serverOptions struct {
 	cluster *redis.ClusterOptions
 	byAddr  sync.Map
 }
 
-// serverEntry is one call of NewClient. opts is set before done is closed, unless the call has panicked.
+// serverEntry is one call of NewClient. opts is set before done is closed, unless the call has
+// panicked.
 type serverEntry struct {
 	done chan struct{}
 	opts *redis.Options

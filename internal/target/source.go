@@ -18,8 +18,9 @@ import (
 // firstClientTimeout is how long FromFuncs waits.
 const firstClientTimeout = 10 * time.Second
 
-// FromFuncs is FromClients for functions that return a user's current client. It calls them all at once, since a client's kind decides
-// the number of nodes, their keys and their names. A call that ignores its ctx is left behind.
+// FromFuncs is FromClients for functions that return a user's current client. It calls them all at
+// once, since a client's kind decides the number of nodes, their keys and their names. A call that
+// ignores its ctx is left behind.
 func FromFuncs[F ~func(context.Context) (redis.UniversalClient, error)](funcs []F, prefix string, votes int) (all []Target, err error) {
 	if i := slices.IndexFunc(funcs, func(f F) bool { return f == nil }); i >= 0 {
 		return nil, reason.Format("client %d of %d: its ClientFunc is nil", i+1, len(funcs))
@@ -62,7 +63,8 @@ type source struct {
 	mu     sync.Mutex // guards the fields below
 	first  destination
 	client goredis.Client // the latest that was accepted
-	// target is that of client. It is kept, since it remembers a frozen Sentinel and the calls of NewClient.
+	// target is that of client. It is kept, since it remembers a frozen Sentinel and the calls of
+	// NewClient.
 	target Target
 }
 
@@ -95,7 +97,8 @@ func (s *source) redact(failure any) reason.Text {
 	return reason.OfCallback(text, s.target.Options.Password)
 }
 
-// accept returns the route of c, unless it leads elsewhere than the first client: the node's locks would be free there.
+// accept returns the route of c, unless it leads elsewhere than the first client: the node's locks
+// would be free there.
 func (s *source) accept(c goredis.Client) (dial.Route, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

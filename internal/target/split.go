@@ -18,12 +18,14 @@ type ListEntry struct {
 	Line int // from 1; 0 in a JSON list
 }
 
-// SplitList cuts the value of a flag or a variable into its entries. Commas, semicolons and white space separate them. It drops what other
-// formats put around a list: quotes, brackets, the dashes and the key of YAML, REDLOCK_NODES=, and comments from a # that begins a word.
-// It refuses a list that can be read in two ways.
+// SplitList cuts the value of a flag or a variable into its entries. Commas, semicolons and white
+// space separate them. It drops what other formats put around a list: quotes, brackets, the dashes
+// and the key of YAML, REDLOCK_NODES=, and comments from a # that begins a word. It refuses a list
+// that can be read in two ways.
 func SplitList(text string) ([]ListEntry, error) { return split(text, false) }
 
-// SplitFile is SplitList for the content of a file, in UTF-8 or UTF-16. There a password may have a comma, and a line of prose is refused.
+// SplitFile is SplitList for the content of a file, in UTF-8 or UTF-16. There a password may have a
+// comma, and a line of prose is refused.
 func SplitFile(content []byte) ([]ListEntry, error) { return split(decode(content), true) }
 
 var (
@@ -123,7 +125,8 @@ func beginsComment(word string) bool {
 	return word[0] == '#' || word == "//" || fence.MatchString(word)
 }
 
-// splitLine returns the entries of one line. It refuses what would silently become other nodes than the writer meant.
+// splitLine returns the entries of one line. It refuses what would silently become other nodes than
+// the writer meant.
 func splitLine(words []string, inFile bool, open *wrapping, earlier []ListEntry) (entries []string, err error) {
 	for _, word := range words {
 		if err := checkWord(word); err != nil {
@@ -166,8 +169,8 @@ var (
 	laterURL    = regexp.MustCompile(`[,;]["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
 )
 
-// splitWord cuts a word at its commas and semicolons, except those that belong to a password, a query or the path of a socket. Outside a
-// file, every comma cuts.
+// splitWord cuts a word at its commas and semicolons, except those that belong to a password, a
+// query or the path of a socket. Outside a file, every comma cuts.
 func splitWord(word string, inFile bool) (pieces []string) {
 	start := 0
 	for i, c := range word {
@@ -195,7 +198,8 @@ func separates(left, right string) bool {
 
 var ipv6 = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:].]*:[[:xdigit:]:.]*(%[^\]]*)?\]`)
 
-// wrapping has the quotes and brackets that must still come to close those of a list, the innermost first.
+// wrapping has the quotes and brackets that must still come to close those of a list, the innermost
+// first.
 type wrapping string
 
 var closerOf = map[rune]wrapping{'"': `"`, '\'': "'", '`': "`", '‘': "’", '“': "”", '[': "]"}
@@ -203,8 +207,8 @@ var closerOf = map[rune]wrapping{'"': `"`, '\'': "'", '`': "`", '‘': "’", '�
 // maxWrapping bounds the time that a file of nothing but brackets takes.
 const maxWrapping = 16
 
-// unwrap removes quotes, and the brackets of a list. Those of an IPv6 address stay, and so do those that close nothing: they may end a
-// password.
+// unwrap removes quotes, and the brackets of a list. Those of an IPv6 address stay, and so do those
+// that close nothing: they may end a password.
 func (w *wrapping) unwrap(text string) string {
 	for len(*w) < maxWrapping && !strings.HasPrefix(string(*w), text) && !ipv6.MatchString(text) {
 		first, size := utf8.DecodeRuneInString(text)
@@ -222,7 +226,8 @@ func (w *wrapping) unwrap(text string) string {
 	return text
 }
 
-// decode returns a file's text. UTF-16 shows in its byte order mark, or in the zero byte of its first character.
+// decode returns a file's text. UTF-16 shows in its byte order mark, or in the zero byte of its
+// first character.
 func decode(content []byte) string {
 	var order binary.ByteOrder
 	switch {

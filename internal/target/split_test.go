@@ -153,7 +153,8 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 	}
 }
 
-// The same text may be one URL with a ; in its password. In a list it is refused, but a caller of Open has said that it is one node.
+// The same text may be one URL with a ; in its password. In a list it is refused, but a caller of
+// Open has said that it is one node.
 func TestANodeThatEndsUpInCredentialsIsRefusedOrWarnedOf(t *testing.T) {
 	for text, warns := range map[string]bool{
 		"a:1;u:hunter2@b:2":               true,

@@ -1,7 +1,8 @@
-// Package target turns clients and URLs into the nodes of a pool: servers, masters that Sentinels name, and hash slots of clusters.
+// Package target turns clients and URLs into the nodes of a pool: servers, masters that Sentinels
+// name, and hash slots of clusters.
 //
-// It reads lists and URLs as people write them, for Open and for the command. Errors about them never quote their input: the part that does
-// not parse may be a password.
+// It reads lists and URLs as people write them, for Open and for the command. Errors about them
+// never quote their input: the part that does not parse may be a password.
 package target
 
 import (
@@ -51,7 +52,8 @@ func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all
 	return finish(all, prefix, votes)
 }
 
-// ofClient returns a client as one entry of a list. Its identity is no address, which may mean anything to its dialer.
+// ofClient returns a client as one entry of a list. Its identity is no address, which may mean
+// anything to its dialer.
 func ofClient(c goredis.Client) (t Target, err error) {
 	switch {
 	case c.Cluster != nil:
@@ -159,8 +161,8 @@ func Slots(nodes []Target) (slots []protocol.Slot) {
 	return slots
 }
 
-// AsClients returns nodes in the form that redlock.NewUniversal takes, for a pool with the prefix that they were made for. They are no
-// clients for any other use.
+// AsClients returns nodes in the form that redlock.NewUniversal takes, for a pool with the prefix
+// that they were made for. They are no clients for any other use.
 func AsClients(nodes []Target) (clients []redis.UniversalClient) {
 	for _, t := range nodes {
 		clients = append(clients, given{Target: t})

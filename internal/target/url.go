@@ -64,13 +64,15 @@ var (
 	hasScheme = regexp.MustCompile(`(?i)://|^(unix|rediss?):/`)
 	schemes   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
 
-	// tuning matches parameters that a pool does not use, and that only some versions of go-redis accept. They are dropped, so that the
-	// command takes a service's URL whichever version each was built with.
+	// tuning matches parameters that a pool does not use, and that only some versions of go-redis
+	// accept. They are dropped, so that the command takes a service's URL whichever version each
+	// was built with.
 	tuning = regexp.MustCompile(`^((pipeline_)?(pool_size|min_idle_conns|read_buffer_size|write_buffer_size)|max_(idle|active)_conns|` +
 		`route_by_latency_tolerance|conn_max_lifetime_reap_interval|dialer_retries|dialer_retry_timeout)=-?\d[\w.]*$|` +
 		`^(context_timeout_enabled|disable_identity|identity_suffix)=[\w.-]*$`)
 
-	// passwordAsHost matches the rest of host:port,password=x, as other clients write it. Messages would show it as a host name.
+	// passwordAsHost matches the rest of host:port,password=x, as other clients write it. Messages
+	// would show it as a host name.
 	passwordAsHost = regexp.MustCompile(`(?i)^[^/]*//[^/?:@]*password=`)
 )
 
@@ -82,8 +84,9 @@ var (
 //	redis+cluster://user:password@host:port?addr=host2:port&votes=3
 //	redis+sentinel://host:port/db?addr=host2:port&master_name=m&username=user&password=password
 //
-// In a scheme, rediss means TLS, and valkey and valkeys may replace redis and rediss. Other query parameters are those of go-redis. As
-// there, a user and a password before the host of a Sentinel URL are those of the Sentinels.
+// In a scheme, rediss means TLS, and valkey and valkeys may replace redis and rediss. Other query
+// parameters are those of go-redis. As there, a user and a password before the host of a Sentinel
+// URL are those of the Sentinels.
 func ParseURL(text string) (URL, error) {
 	// 1. Make it a URL.
 	if text = strings.TrimSpace(text); text == "" {

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Other tools let the hosts of a list share a port or credentials, or its ports share a host. Here each entry stands alone. This file
-// refuses the lists for which that makes a difference: a guess could lock on other servers than the writer's other clients do.
+// Other tools let the hosts of a list share a port or credentials, or its ports share a host. Here
+// each entry stands alone. This file refuses the lists for which that makes a difference: a guess
+// could lock on other servers than the writer's other clients do.
 
 const (
 	errNumber    = reason.Text("it has a number in place of a host: give each port its host, as in 127.0.0.1:7001,127.0.0.1:7002")
@@ -29,7 +30,8 @@ const (
 )
 
 var (
-	// numberAsHost matches 7002, and the short forms .2 and 2:6379. A resolver may know 0:6379, or a container's ID that has only digits.
+	// numberAsHost matches 7002, and the short forms .2 and 2:6379. A resolver may know 0:6379, or
+	// a container's ID that has only digits.
 	numberAsHost = regexp.MustCompile(`^\.?(\d+(-\d+)?|[1-9]\d{0,4}:\d+)([/?][^@]*)?$`)
 	lonePort     = regexp.MustCompile(`^:(\d+)([/?][^@]*)?$`)
 	addrOfURL    = regexp.MustCompile(`^[^/]*//(?:[^/?]*@)?([^/?@]*)(?:[/?][^@]*)?$`)
@@ -39,7 +41,8 @@ var (
 	loginBegins  = regexp.MustCompile(`^([^/]*//[^/?:@]*)?:\d*$`)
 	loginEnds    = regexp.MustCompile(`^[^/?:]*@`)
 
-	// multiHost matches a URL as MongoDB's and Lettuce's clients take it. Its groups are the s of TLS, the login, the database and the query.
+	// multiHost matches a URL as MongoDB's and Lettuce's clients take it. Its groups are the s of
+	// TLS, the login, the database and the query.
 	multiHost = regexp.MustCompile(`(?i)^["'\[]*(?:redis|valkey)(s?)://([^/?,]*:[^/?,]*@)?[\w.:\[\]-]+(?:,[\w.:\[\]-]+)+(?:/0*(\d*))?(\?[^,]*)?["'\],]*$`)
 )
 
@@ -94,7 +97,8 @@ func checkEntry(entry, before string) error {
 	return nil
 }
 
-// hasUnclearPort returns whether an address has several colons outside brackets, unless it can only be an IPv6 address without a port.
+// hasUnclearPort returns whether an address has several colons outside brackets, unless it can only
+// be an IPv6 address without a port.
 func hasUnclearPort(addr string) bool {
 	if strings.Count(addr, ":") < 2 || strings.HasPrefix(addr, "[") {
 		return false
@@ -103,7 +107,8 @@ func hasUnclearPort(addr string) bool {
 	return !isIP(addr) || likelyPort.MatchString(addr) && isIP(likelyPort.ReplaceAllString(addr, ""))
 }
 
-// mayLendHost returns whether an entry names another machine, on which a further server could have this port.
+// mayLendHost returns whether an entry names another machine, on which a further server could have
+// this port.
 func mayLendHost(entry, port string) bool {
 	n, err := ParseURL(entry)
 	if err != nil {
@@ -113,7 +118,8 @@ func mayLendHost(entry, port string) bool {
 	return err == nil && !isThisMachine(host) && itsPort != port
 }
 
-// mayLendPort returns whether the others are mere hosts, each of which could have a server on the entry's port.
+// mayLendPort returns whether the others are mere hosts, each of which could have a server on the
+// entry's port.
 func mayLendPort(entry string, others []string) bool {
 	parts := hostAndPort.FindStringSubmatch(entry)
 	return parts != nil && parts[2] != defaultPort && !slices.ContainsFunc(others, func(other string) bool {

@@ -101,8 +101,8 @@ func checkGroup(u *url.URL) (url.Values, error) {
 
 const errFurtherAddress = reason.Text("each further address needs a parameter of its own, with a host and a port up to 65535, as in ?addr=host2:port&addr=host3:port")
 
-// shareServerName keeps the rule of go-redis that all servers of a group have a certificate for the URL's host, unless that is an IP
-// address. Then each needs one for its own address.
+// shareServerName keeps the rule of go-redis that all servers of a group have a certificate for the
+// URL's host, unless that is an IP address. Then each needs one for its own address.
 func shareServerName(c *tls.Config) {
 	if net.ParseIP(c.ServerName) != nil {
 		c.ServerName = ""

@@ -9,23 +9,26 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// MaxNodes is the length of the longest list. A longer one is some other data, and would only use up the process's connections.
+// MaxNodes is the length of the longest list. A longer one is some other data, and would only use
+// up the process's connections.
 const MaxNodes = 1000
 
 var errTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
 
-// nodeInLogin matches a:1;u:p@b:2 and u:p@a;u:p@b. Either is also one URL with a ; in its password, and cutting that would show a part of
-// the password as an address.
+// nodeInLogin matches a:1;u:p@b:2 and u:p@a;u:p@b. Either is also one URL with a ; in its password,
+// and cutting that would show a part of the password as an address.
 var nodeInLogin = regexp.MustCompile(`^[^/]*//([\w.-]+[,;]|([^/?]*@)?[\w.-]+(:\d+)?[,;][^/?]*:)[^/?]*@`)
 
 const errNodeInLogin = reason.Text("a login seems to include another node, so the list may be a node short: begin each with redis://; " +
 	"in a password write ; as %3B and , as %2C")
 
-// ParseURLs reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
+// ParseURLs reads a list with one node in each entry. Errors and warnings name the entry, as "node
+// 2 of 3".
 //
-// The caller must show the warnings. They are about a server without a host, with an impossible address or query, with another node in
-// its credentials, or listed twice. These are mistakes, but such a list can lock, and refusing it would stop a service at its next
-// upgrade. It is safe: a server that is listed twice gets one vote. An empty list is no error here.
+// The caller must show the warnings. They are about a server without a host, with an impossible
+// address or query, with another node in its credentials, or listed twice. These are mistakes, but
+// such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a
+// server that is listed twice gets one vote. An empty list is no error here.
 func ParseURLs(entries []string) (nodes []URL, warnings []error, err error) {
 	return ParseNamedURLs(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
 }

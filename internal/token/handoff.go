@@ -13,15 +13,16 @@ import (
 
 // Handoff is the content of the string with which one process passes a lock to another.
 //
-// That string is a stored format. In unpadded URL-safe base64, it has a CRC-32 of the rest, a CRC-32 of the keyspace, and then the token and
-// the resources, each after its length as a varint.
+// That string is a stored format. In unpadded URL-safe base64, it has a CRC-32 of the rest, a
+// CRC-32 of the keyspace, and then the token and the resources, each after its length as a varint.
 type Handoff struct {
 	Token           string
 	Resources       []string // DecodeHandoff does not check them
 	Permit, Permits int      // which permit of how many; both 0 unless the resource is a semaphore
 }
 
-// permitFormat follows the name of a semaphore. Older clients take it for a reserved name, and refuse the string.
+// permitFormat follows the name of a semaphore. Older clients take it for a reserved name, and
+// refuse the string.
 const permitFormat = protocol.Reserved + protocol.PermitPart + "%d/%d"
 
 // Encode returns the string for pools of this keyspace.

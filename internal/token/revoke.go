@@ -11,16 +11,19 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Revoke takes a lock away from its holder, without giving it to anybody else: the holder learns it at its next renewal, and the keys expire
-// when they would have expired without renewals. id is the token's ID, and left is how long the lock was seen to last. No mark lasts longer than
-// most, the longest that a holder trusts a key: a minimum hold, a long lease or a clock that was set back would name hours.
-// If Revoke was interrupted, call it again.
+// Revoke takes a lock away from its holder, without giving it to anybody else: the holder learns it
+// at its next renewal, and the keys expire when they would have expired without renewals. id is the
+// token's ID, and left is how long the lock was seen to last. No mark lasts longer than most, the
+// longest that a holder trusts a key: a minimum hold, a long lease or a clock that was set back
+// would name hours. If Revoke was interrupted, call it again.
 //
-// It asks each node twice. First it puts a mark in the token's place. Then it makes all marks last as long as the longest: otherwise the holder
-// could get the lock back where its mark ends first, and go on. integration/model/revoke.go has the proof.
+// It asks each node twice. First it puts a mark in the token's place. Then it makes all marks last
+// as long as the longest: otherwise the holder could get the lock back where its mark ends first,
+// and go on. integration/model/revoke.go has the proof.
 //
-// It returns on how many nodes the lock is revoked, and for how long the marks last. The holder loses the lock if they are a majority. errs is in
-// the order of the clients: why a node did not answer.
+// It returns on how many nodes the lock is revoked, and for how long the marks last. The holder
+// loses the lock if they are a majority. errs is in the order of the clients: why a node did not
+// answer.
 func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
 	return RevokeEach(ctx, clients, func(int) (string, string) { return key, readers }, id, left, most)
 }
@@ -60,8 +63,9 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 	return nodes, call.Least, errs
 }
 
-// DoneKey returns the name of a key that exists only if no work trusts a token's keys for longer than the default TTL: the rest of their expiry
-// is a minimum hold. Pools without a restart guard write it.
+// DoneKey returns the name of a key that exists only if no work trusts a token's keys for longer
+// than the default TTL: the rest of their expiry is a minimum hold. Pools without a restart guard
+// write it.
 func DoneKey(keys protocol.Keyspace, id string, since time.Time) string {
 	return keys.Own(fmt.Sprintf("done:%s:%d", id, since.UnixMilli()))
 }

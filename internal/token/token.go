@@ -31,13 +31,15 @@ func New(now time.Time, label string) string {
 	return string(b)
 }
 
-// RecordsTries returns whether a token is of a client that records on the servers when it tries to adopt a lock. The last character of the
-// random bits has four bits to spare, which readers ignore. Such a client sets the lowest; older ones set none.
+// RecordsTries returns whether a token is of a client that records on the servers when it tries to
+// adopt a lock. The last character of the random bits has four bits to spare, which readers ignore.
+// Such a client sets the lowest; older ones set none.
 func RecordsTries(token string) bool {
 	return len(token) >= protocol.TokenBitsLen && !strings.Contains("AQgw", token[protocol.TokenBitsLen-1:protocol.TokenBitsLen])
 }
 
-// Polling marks a new token as that of a call with WithPolling. It sets the second of the spare bits, see RecordsTries.
+// Polling marks a new token as that of a call with WithPolling. It sets the second of the spare
+// bits, see RecordsTries.
 func Polling(token string) string {
 	b := []byte(token)
 	b[protocol.TokenBitsLen-1] += 2
@@ -78,7 +80,8 @@ func Read(value string) (o Owner, ok bool) {
 	return o, true
 }
 
-// ID returns a name for a token that people may see: the first digits of its SHA-1. A mark in the token's place has the same ID.
+// ID returns a name for a token that people may see: the first digits of its SHA-1. A mark in the
+// token's place has the same ID.
 func ID(token string) string {
 	if strings.HasPrefix(token, protocol.RevokedPrefix) {
 		return token[len(protocol.RevokedPrefix):protocol.TokenBitsLen]

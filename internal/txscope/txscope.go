@@ -1,8 +1,9 @@
 // Package txscope connects pools with the transactions of fencesql, without an API between the two.
 //
-// A transaction claims the write locks that its ctx has when it begins. A lock that its function takes later is not among them, and is
-// usually released before the commit, so the next owner can read the old data. The pool records such a lock in the transaction's Scope,
-// Store.Claim strikes it off, and Store.Tx looks at what is left before it commits.
+// A transaction claims the write locks that its ctx has when it begins. A lock that its function
+// takes later is not among them, and is usually released before the commit, so the next owner can
+// read the old data. The pool records such a lock in the transaction's Scope, Store.Claim strikes
+// it off, and Store.Tx looks at what is left before it commits.
 //
 // Locks are named by their owner tokens, which all handles of a reentrant lock share.
 package txscope
@@ -40,7 +41,8 @@ type Lock struct {
 	Log     func() // has the lock's pool report Mistake
 }
 
-// running has the scopes whose function has not returned. There is at most one for each open connection to a database.
+// running has the scopes whose function has not returned. There is at most one for each open
+// connection to a database.
 var running struct {
 	sync.RWMutex
 	scopes []*Scope
@@ -70,17 +72,20 @@ func (s *Scope) end() Outcome {
 	return s.outcome
 }
 
-// Inside returns whether a call runs in the goroutine of a transaction's function, or has that function's ctx. tokens are those of ctx's
-// locks: redlock.Outside drops them, and so leaves the transaction behind.
+// Inside returns whether a call runs in the goroutine of a transaction's function, or has that
+// function's ctx. tokens are those of ctx's locks: redlock.Outside drops them, and so leaves the
+// transaction behind.
 func Inside(ctx context.Context, tokens []string) bool {
 	return marked(ctx, tokens) != nil || reason.IsCalledFrom(runName)
 }
 
-// Around returns the transaction that a call with these locks in its ctx belongs to; nil if there is none.
+// Around returns the transaction that a call with these locks in its ctx belongs to; nil if there
+// is none.
 //
-// The function may have gone on with the ctx that Tx got, which has no mark. An open transaction under the same lock does not tell by
-// itself, because other goroutines may share that lock, as a leader's do. So then the stack decides, and only then is it walked. The
-// stack cannot say which transaction it is in, so if the lock has open ones on two databases, neither is blamed.
+// The function may have gone on with the ctx that Tx got, which has no mark. An open transaction
+// under the same lock does not tell by itself, because other goroutines may share that lock, as a
+// leader's do. So then the stack decides, and only then is it walked. The stack cannot say which
+// transaction it is in, so if the lock has open ones on two databases, neither is blamed.
 func Around(ctx context.Context, tokens []string) *Scope {
 	if s := marked(ctx, tokens); s != nil {
 		return s

@@ -12,9 +12,10 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// A best-effort pool has no restart guard, and a server votes as soon as it answers. No restart delay then hides how long we take to find a
-// server that is back, or to leave a master that has been replaced. So both have to be about as quick as in a plain Redis client. This file
-// has the timing for that.
+// A best-effort pool has no restart guard, and a server votes as soon as it answers. No restart
+// delay then hides how long we take to find a server that is back, or to leave a master that has
+// been replaced. So both have to be about as quick as in a plain Redis client. This file has the
+// timing for that.
 
 const (
 	// OutagePause is the time between attempts during an outage, see IsOutage.
@@ -28,8 +29,8 @@ const (
 	// the replica leave.
 	crowdedAbove = 100
 
-	// crowdedPause is the longest time from a planned failover of a crowded server to the start of a
-	// lookup. A pool has to follow within 3 s, which leaves 0.5 s for the dial. It must not grow
+	// crowdedPause is the longest time from a planned failover of a crowded server to the start of
+	// a lookup. A pool has to follow within 3 s, which leaves 0.5 s for the dial. It must not grow
 	// with the crowd, because a lock can get two owners meanwhile.
 	crowdedPause = 2500 * time.Millisecond
 )
@@ -37,24 +38,28 @@ const (
 // permanentErrors begin the replies that only an operator can end.
 var permanentErrors = []string{"CROSSSLOT", "ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
 
-// IsOutage returns whether a node that has failed for this reason may vote again at any moment, so that quick retries are worth it. That is
-// never so with a guard, where a server that returns has a restart delay before it.
+// IsOutage returns whether a node that has failed for this reason may vote again at any moment, so
+// that quick retries are worth it. That is never so with a guard, where a server that returns has a
+// restart delay before it.
 func (o *Options) IsOutage(why error) bool {
 	return o.Guard == 0 && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
-// WantsLookup returns whether the name of an uncrowded server, which was last looked up so long ago,
-// may lead to a promoted replica by now. It needs no timer: each count of replicas wakes the node.
+// WantsLookup returns whether the name of an uncrowded server, which was last looked up so long
+// ago, may lead to a promoted replica by now. It needs no timer: each count of replicas wakes the
+// node.
 func (v *Voter) WantsLookup(age time.Duration) bool { return v.promotion.wantsLookup(age) }
 
-// NextLookup returns when to look for the successor of a crowded server, given the times of the last
-// dial. The last lookup begins after the suspicion, so that it finds a name that has moved at its end.
+// NextLookup returns when to look for the successor of a crowded server, given the times of the
+// last dial. The last lookup begins after the suspicion, so that it finds a name that has moved at
+// its end.
 func (v *Voter) NextLookup(began, ended clock.Mono) clock.Mono {
 	return v.promotion.nextLookup(began, ended)
 }
 
-// promotionWatch is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
-// meanwhile grants the locks that other clients take on the new one.
+// promotionWatch is the suspicion that a replica has left to become the master. In a planned
+// failover the old master is told only later, and meanwhile grants the locks that other clients
+// take on the new one.
 type promotionWatch struct {
 	cfg      *config
 	node     int
@@ -69,7 +74,8 @@ type promotionWatch struct {
 	pause time.Duration
 }
 
-// note compares two successive inspections. Fewer replicas raise the suspicion, and another run ends it: the node has found a new server.
+// note compares two successive inspections. Fewer replicas raise the suspicion, and another run
+// ends it: the node has found a new server.
 func (p *promotionWatch) note(before, after serverinfo.Server, now clock.Mono) {
 	p.counted = now
 	switch {

@@ -6,11 +6,14 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// This is part of rule 5 (docs/safety.md). When a server's clock jumps against ours, either may be the wrong one. To blame the server for our
-// own pause would leave our locks looking valid after their keys have expired. To blame ourselves for every server would let one bad node stop
-// the pool. A cross-check tells the two apart by the other nodes: a fault of our clock shows on all of them, and a server's on that one alone.
+// This is part of rule 5 (docs/safety.md). When a server's clock jumps against ours, either may be
+// the wrong one. To blame the server for our own pause would leave our locks looking valid after
+// their keys have expired. To blame ourselves for every server would let one bad node stop the
+// pool. A cross-check tells the two apart by the other nodes: a fault of our clock shows on all of
+// them, and a server's on that one alone.
 //
-// This file has the reasoning: what one node's readings say about the jump, and what follows from all answers. clock_judge.go runs it.
+// This file has the reasoning: what one node's readings say about the jump, and what follows from
+// all answers. clock_judge.go runs it.
 
 // crossCheck finds out whose clock is wrong after that of one node, the suspect, has jumped.
 type crossCheck struct {
@@ -18,7 +21,8 @@ type crossCheck struct {
 	number  uint64 // how many cross-checks came before it
 	suspect int
 	jump    clockJump
-	// repeated says that the jump is small, and the suspect is still excluded by an earlier cross-check.
+	// repeated says that the jump is small, and the suspect is still excluded by an earlier
+	// cross-check.
 	repeated bool
 	deadline clock.Mono  // after which no more answers are awaited
 	timer    *time.Timer // ends it then, even if no node is connected
@@ -27,8 +31,8 @@ type crossCheck struct {
 	outcome crossCheckOutcome // set before clockJudge.closed counts the cross-check, then read-only
 }
 
-// crossCheckTimeouts is how many node timeouts a cross-check may take. A node may have to finish a batch, its master check and an inspection
-// before it reads its clock.
+// crossCheckTimeouts is how many node timeouts a cross-check may take. A node may have to finish a
+// batch, its master check and an inspection before it reads its clock.
 const crossCheckTimeouts = 4
 
 // clockAnswer is what one node's clock says in a cross-check.
@@ -42,20 +46,23 @@ type clockAnswer struct {
 type clockVerdict uint8
 
 const (
-	// cannotTell means that the clock was not read before and after the suspect's jump, or jumped in another way.
+	// cannotTell means that the clock was not read before and after the suspect's jump, or jumped
+	// in another way.
 	cannotTell clockVerdict = iota
 	// steady means that it shows no jump, but its round trips could hide one of that size.
 	steady
-	// agrees means that it agrees with our clock, which speaks against the suspect: it did not deviate by half as much.
+	// agrees means that it agrees with our clock, which speaks against the suspect: it did not
+	// deviate by half as much.
 	agrees
 	deviates // from our clock like the suspect, which speaks against ours
 )
 
-// isSmallJump returns whether another node may be too far away to refute a jump. That takes a jump of twice its uncertainty, which is two
-// round trips of up to a node timeout each.
+// isSmallJump returns whether another node may be too far away to refute a jump. That takes a jump
+// of twice its uncertainty, which is two round trips of up to a node timeout each.
 func (cfg *config) isSmallJump(j clockJump) bool { return j.excess <= 4*cfg.BaseTimeout }
 
-// answerCrossCheck returns what another node's readings, b, say about the suspect's jump, j. Only two that enclose the jump can refute it:
+// answerCrossCheck returns what another node's readings, b, say about the suspect's jump, j. Only
+// two that enclose the jump can refute it:
 //
 //	suspect                 |-- from --|     jump     |-- to --|
 //	other node   |-- base --|                                  |-- last --|
@@ -76,13 +83,15 @@ func (cfg *config) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer 
 	for _, base := range b.all() {
 		if base.Heard.Mono <= j.from.Asked.Mono {
 			most := measureJump(cfg.Drift, j.direction, base, b.last).most
-			// Over the time by which its interval is longer, the node's own drift may have cancelled a part of the jump.
+			// Over the time by which its interval is longer, the node's own drift may have
+			// cancelled a part of the jump.
 			longer := clock.Elapsed(base.Asked, j.from.Asked) + clock.Elapsed(j.to.Heard, b.last.Heard)
 			if most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Floor < j.least {
 				return clockAnswer{verdict: agrees, final: true}
 			}
 		}
-		// A node that was first read later may have missed a pause of any length. It is believed only about a small jump.
+		// A node that was first read later may have missed a pause of any length. It is believed
+		// only about a small jump.
 		if base.Asked.Mono <= j.from.Heard.Mono || cfg.isSmallJump(j) {
 			a.verdict = steady
 		}
@@ -102,8 +111,9 @@ type clockTally struct {
 	complete bool // no more answers will come in time
 }
 
-// crossCheckOutcome is how a cross-check ends. Unless the wrong clock is ours, this pool excludes the suspect for a restart delay. Up to
-// blameSuspect, a greater outcome is more certain of the suspect's fault.
+// crossCheckOutcome is how a cross-check ends. Unless the wrong clock is ours, this pool excludes
+// the suspect for a restart delay. Up to blameSuspect, a greater outcome is more certain of the
+// suspect's fault.
 type crossCheckOutcome uint8
 
 const (
@@ -116,8 +126,8 @@ const (
 	blameOurClock
 )
 
-// outcome returns whose clock is wrong. A majority decides at once; anything less only when no more answers will come. repeated says that
-// the suspect is known for small jumps.
+// outcome returns whose clock is wrong. A majority decides at once; anything less only when no more
+// answers will come. repeated says that the suspect is known for small jumps.
 func (t clockTally) outcome(majority int, repeated bool) crossCheckOutcome {
 	switch {
 	case t.deviate >= majority:
@@ -134,14 +144,17 @@ func (t clockTally) outcome(majority int, repeated bool) crossCheckOutcome {
 		// Without the suspect nobody would doubt our clock, and one node must not stop the pool.
 		return blameNobody
 	}
-	// Too few nodes speak for our clock. To blame it wrongly costs locks; to trust it wrongly may cost their safety.
+	// Too few nodes speak for our clock. To blame it wrongly costs locks; to trust it wrongly may
+	// cost their safety.
 	return blameOurClock
 }
 
-// ourError returns by how much our own clock was wrong at most: a smaller correction would let locks outlive their keys. Each node that has
-// jumped in the suspect's direction gives an upper bound. The lowest one counts, unless another node proves more. table.mu must be held.
+// ourError returns by how much our own clock was wrong at most: a smaller correction would let
+// locks outlive their keys. Each node that has jumped in the suspect's direction gives an upper
+// bound. The lowest one counts, unless another node proves more. table.mu must be held.
 func (check *crossCheck) ourError() time.Duration {
-	// Find the largest error that some node proves, and then the lowest upper bound that is not below it.
+	// Find the largest error that some node proves, and then the lowest upper bound that is not
+	// below it.
 	least, most := time.Duration(0), clock.Forever
 	for _, a := range check.answers {
 		if a.jump.direction == check.jump.direction {

@@ -6,11 +6,14 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// This file has the arithmetic by which two readings of a server's clock are compared with our own clock, for rule 5 (docs/safety.md). It
-// keeps no state. A reading is uncertain by its round trip, so every result is a pair of bounds, and a jump counts as proven only if even
-// the lower bound is more than the allowed drift explains. A slow network can therefore hide a jump, but never feign one.
+// This file has the arithmetic by which two readings of a server's clock are compared with our own
+// clock, for rule 5 (docs/safety.md). It keeps no state. A reading is uncertain by its round trip,
+// so every result is a pair of bounds, and a jump counts as proven only if even the lower bound is
+// more than the allowed drift explains. A slow network can therefore hide a jump, but never feign
+// one.
 
-// ClockSample is one reading of a server's clock: its time, and ours right before the question and right after the answer.
+// ClockSample is one reading of a server's clock: its time, and ours right before the question and
+// right after the answer.
 type ClockSample struct {
 	Micros       int64 // microseconds since 1970; 0: no reading
 	Asked, Heard clock.Instant
@@ -25,7 +28,8 @@ const (
 	rateGrain   = 200e-6           // as a share of the interval: two quartz oscillators
 )
 
-// deviation returns bounds for how far the server's clock got ahead of ours from reading a to reading b. Negative: it fell behind.
+// deviation returns bounds for how far the server's clock got ahead of ours from reading a to
+// reading b. Negative: it fell behind.
 //
 //	ours      a.Asked  a.Heard                         b.Asked  b.Heard
 //	             |--------|                               |--------|
@@ -37,7 +41,8 @@ func deviation(a, b ClockSample) (low, high time.Duration) {
 	return theirs - clock.Elapsed(a.Asked, b.Heard), theirs - clock.Elapsed(a.Heard, b.Asked)
 }
 
-// driftAllowance returns how far a sound clock may deviate from ours over an interval: the user's drift, plus the grains.
+// driftAllowance returns how far a sound clock may deviate from ours over an interval: the user's
+// drift, plus the grains.
 func driftAllowance(d clock.Drift, interval time.Duration) time.Duration {
 	return clock.Drift{Factor: d.Factor + rateGrain, Floor: d.Floor + offsetGrain}.Allowance(interval)
 }
@@ -50,19 +55,20 @@ const (
 	behind jumpDirection = -1 // it fell behind; or ours went ahead
 )
 
-// clockJump is how far a server's clock deviated from ours in one direction between two readings. The cause may be a step or a wrong rate.
-// The zero value is no jump.
+// clockJump is how far a server's clock deviated from ours in one direction between two readings.
+// The cause may be a step or a wrong rate. The zero value is no jump.
 type clockJump struct {
 	direction   jumpDirection
 	from, to    ClockSample   // the two readings
 	least, most time.Duration // the bounds of its size that the round trips leave
 	excess      time.Duration // by how much least exceeds the allowance for drift
-	// acrossRuns says that from was read before a restart or failover, so the readings may be of two machines' clocks.
+	// acrossRuns says that from was read before a restart or failover, so the readings may be of
+	// two machines' clocks.
 	acrossRuns bool
 }
 
-// measureJump returns the jump in one direction from reading a to reading b, proven or not. Its bounds hold at any round-trip time: a long
-// one only widens them.
+// measureJump returns the jump in one direction from reading a to reading b, proven or not. Its
+// bounds hold at any round-trip time: a long one only widens them.
 func measureJump(d clock.Drift, dir jumpDirection, a, b ClockSample) clockJump {
 	least, most := deviation(a, b)
 	if dir == behind {
@@ -71,17 +77,19 @@ func measureJump(d clock.Drift, dir jumpDirection, a, b ClockSample) clockJump {
 	return clockJump{direction: dir, from: a, to: b, least: least, most: most, excess: least - driftAllowance(d, clock.Elapsed(a.Asked, b.Heard))}
 }
 
-// proven returns whether neither the drift nor the round trips explain the jump: that clock or ours is wrong.
+// proven returns whether neither the drift nor the round trips explain the jump: that clock or ours
+// is wrong.
 func (j clockJump) proven() bool { return j.excess > 0 }
 
-// resembles returns whether one fault of our own clock may have caused both jumps, which two servers have shown. Sizes are compared loosely,
-// within a factor of four, because each node shows a wrong rate over another interval.
+// resembles returns whether one fault of our own clock may have caused both jumps, which two
+// servers have shown. Sizes are compared loosely, within a factor of four, because each node shows
+// a wrong rate over another interval.
 func (j clockJump) resembles(k clockJump) bool {
 	return j.direction == k.direction && j.least/4 <= k.most && k.least/4 <= j.most
 }
 
-// measureRate returns how much faster the server's clock ran than ours from a to b, as a share, and by how much that may be wrong. ok is
-// false if the interval is too short to tell.
+// measureRate returns how much faster the server's clock ran than ours from a to b, as a share, and
+// by how much that may be wrong. ok is false if the interval is too short to tell.
 func measureRate(a, b ClockSample) (share, bound float64, ok bool) {
 	ours := (clock.Elapsed(a.Asked, b.Asked) + clock.Elapsed(a.Heard, b.Heard)) / 2
 	if a.Micros == 0 || ours < time.Second {

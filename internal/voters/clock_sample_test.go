@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reading is a ClockSample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
+// reading is a ClockSample taken at the given time of ours, in a round trip of the given width, of
+// a clock that is ahead.
 func reading(at, width, ahead time.Duration) ClockSample {
 	base := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	half := func(d time.Duration) clock.Instant { return clock.At(d) }
@@ -50,7 +51,8 @@ func TestJumpIsWhatRateAndRoundTripsDoNotExplain(t *testing.T) {
 	}
 }
 
-// A clock whose readings are honest is never accused, whatever the round trips are and within its rate.
+// A clock whose readings are honest is never accused, whatever the round trips are and within its
+// rate.
 func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 	f.Add(int64(1e9), int64(1e6), int64(2e6), 0.5, 0.5)
 	f.Fuzz(func(t *testing.T, interval, width1, width2 int64, at1, at2 float64) {

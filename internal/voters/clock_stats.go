@@ -2,7 +2,8 @@ package voters
 
 import "time"
 
-// This file keeps figures about a server's clock for the pool's statistics. No vote depends on them.
+// This file keeps figures about a server's clock for the pool's statistics. No vote depends on
+// them.
 
 // ClockStats is a server's clock as it was last compared with this machine's.
 type ClockStats struct {
@@ -15,10 +16,12 @@ type ClockStats struct {
 // rateWindow is the longest time over which ClockStats.Rate is measured.
 const rateWindow = 30 * time.Second
 
-// ClockStats returns the last comparison of the server's clock with ours. Any goroutine may call it.
+// ClockStats returns the last comparison of the server's clock with ours. Any goroutine may call
+// it.
 func (v *Voter) ClockStats() ClockStats { return v.tracker.lastStats() }
 
-// lastStats returns what updateStats has stored last; the zero value before that. Any goroutine may call it.
+// lastStats returns what updateStats has stored last; the zero value before that. Any goroutine may
+// call it.
 func (t *clockTracker) lastStats() ClockStats {
 	if c := t.stats.Load(); c != nil {
 		return *c
@@ -26,7 +29,8 @@ func (t *clockTracker) lastStats() ClockStats {
 	return ClockStats{}
 }
 
-// updateStats stores the clock's offset by a new reading, and its rate since an earlier one. If that is too recent, the last rate stays.
+// updateStats stores the clock's offset by a new reading, and its rate since an earlier one. If
+// that is too recent, the last rate stays.
 func (t *clockTracker) updateStats(s ClockSample) {
 	c := t.lastStats()
 	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.roundTrip()/2, s.roundTrip()/2

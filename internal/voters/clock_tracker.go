@@ -8,16 +8,20 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Rule 5 (docs/safety.md): a server whose clock jumps ahead or runs fast expires a key while its holder still trusts it, and can then grant
-// the lock again. A client whose own clock stands still, as in a paused VM, trusts its locks for too long. Both show as a jump of the
-// server's clock against ours: a deviation between two readings that neither the allowed drift nor the round trips explain.
+// Rule 5 (docs/safety.md): a server whose clock jumps ahead or runs fast expires a key while its
+// holder still trusts it, and can then grant the lock again. A client whose own clock stands still,
+// as in a paused VM, trusts its locks for too long. Both show as a jump of the server's clock
+// against ours: a deviation between two readings that neither the allowed drift nor the round trips
+// explain.
 //
-// So each node has a tracker that compares every reading of its server's clock with earlier ones. The grant of an acquire carries the
-// server's time, so a jump shows before that grant counts. Between acquires, the periodic readings show it. The tracker then has the pool's
-// clockJudge exclude the node, and open a cross-check, in which the other nodes' trackers say what their clocks did meanwhile.
-// That settles the jump: it decides whose clock is wrong (clock_judge.go).
+// So each node has a tracker that compares every reading of its server's clock with earlier ones.
+// The grant of an acquire carries the server's time, so a jump shows before that grant counts.
+// Between acquires, the periodic readings show it. The tracker then has the pool's clockJudge
+// exclude the node, and open a cross-check, in which the other nodes' trackers say what their
+// clocks did meanwhile. That settles the jump: it decides whose clock is wrong (clock_judge.go).
 
-// clockTracker follows the clock of one node's server. It belongs to the node's goroutine, except for lastStats.
+// clockTracker follows the clock of one node's server. It belongs to the node's goroutine, except
+// for lastStats.
 type clockTracker struct {
 	judge *clockJudge
 	node  int
@@ -37,32 +41,36 @@ type clockResult uint8
 const (
 	clockSound   clockResult = iota // nothing is wrong
 	clockSetBack                    // it has made a small step back, which is forgiven
-	// clockDoubted means that an earlier jump is not settled, or the reading overlaps a fault of our own clock.
+	// clockDoubted means that an earlier jump is not settled, or the reading overlaps a fault of
+	// our own clock.
 	clockDoubted
 	clockJumped // this very reading proves a jump
 )
 
-// counts returns whether the votes that came with the reading count. They do not if that clock or ours may be wrong.
+// counts returns whether the votes that came with the reading count. They do not if that clock or
+// ours may be wrong.
 func (f clockResult) counts() bool { return f < clockDoubted }
 
 func newClockTracker(judge *clockJudge, node int) *clockTracker {
 	return &clockTracker{judge: judge, node: node}
 }
 
-// newRun says that further readings are of another run (after a restart or a failover), and so perhaps of another machine.
+// newRun says that further readings are of another run (after a restart or a failover), and so
+// perhaps of another machine.
 func (t *clockTracker) newRun(run protocol.Run) {
 	t.run, t.readings = run, t.readings.forNewRun(t.judge.cfg.runTolerance)
 }
 
-// compare compares a reading with earlier ones. It reports a jump to the judge, and answers the cross-check of another node if one is open.
-// Without a guard, no clock is compared.
+// compare compares a reading with earlier ones. It reports a jump to the judge, and answers the
+// cross-check of another node if one is open. Without a guard, no clock is compared.
 func (t *clockTracker) compare(s ClockSample) clockResult {
 	judge, cfg, b := t.judge, t.judge.cfg, &t.readings
 	if cfg.Guard == 0 || s.Micros == 0 {
 		return clockSound
 	}
 
-	// 1. Catch up with what has happened since the last reading: our clock may have been corrected, and a cross-check may have ended.
+	// 1. Catch up with what has happened since the last reading: our clock may have been corrected,
+	// and a cross-check may have ended.
 	putForward := cfg.Clock.Corrected() - t.corrected
 	if putForward != 0 {
 		b.shift(putForward)
@@ -72,14 +80,16 @@ func (t *clockTracker) compare(s ClockSample) clockResult {
 		return clockDoubted
 	}
 	if putForward != 0 {
-		// The correction may have fallen within this reading, which is then useless. The next one shows what this one would have.
+		// The correction may have fallen within this reading, which is then useless. The next one
+		// shows what this one would have.
 		return clockSound
 	}
 	if judge.takeSettled(t.node) {
 		judge.hearLate(t.run, b, s)
 		t.dropSettled()
 	}
-	// After a long gap, as in an idle pool, nothing rests on the old readings any more, and a jump since then has done no harm.
+	// After a long gap, as in an idle pool, nothing rests on the old readings any more, and a jump
+	// since then has done no harm.
 	if clock.Elapsed(b.last.Heard, s.Asked) > cfg.clockRetention {
 		*b = clockBaselines{}
 	}
@@ -115,13 +125,16 @@ func (t *clockTracker) compare(s ClockSample) clockResult {
 	return clockSound
 }
 
-// maxStepBack is the largest step back that is forgiven. It covers a leap second, and the usual corrections of a VM's clock.
+// maxStepBack is the largest step back that is forgiven. It covers a leap second, and the usual
+// corrections of a VM's clock.
 const maxStepBack = 2 * time.Second
 
-// forgiveStepBack begins a new series with a reading that shows a small step back, and returns whether it has done so.
+// forgiveStepBack begins a new series with a reading that shows a small step back, and returns
+// whether it has done so.
 //
-// Such a step is common, and harmless: keys last a little longer. But a clock that runs slow shows as one small step after another, and so
-// does ours if it runs fast. So only one step in each restart delay is forgiven, and none while an earlier jump is unsettled.
+// Such a step is common, and harmless: keys last a little longer. But a clock that runs slow shows
+// as one small step after another, and so does ours if it runs fast. So only one step in each
+// restart delay is forgiven, and none while an earlier jump is unsettled.
 func (t *clockTracker) forgiveStepBack(s ClockSample) bool {
 	cfg, b := t.judge.cfg, &t.readings
 	if !b.isComparable() || b.unsettled.proven() || s.Heard.Mono < t.strictUntil {
@@ -135,8 +148,9 @@ func (t *clockTracker) forgiveStepBack(s ClockSample) bool {
 	return true
 }
 
-// wantsReading returns whether the server's clock must be read now: to answer a cross-check, or to begin a new series after one. Each step of
-// the node calls it, so it also moves cross-checks on that no reading would: it closes one that is complete, and opens one that had to wait.
+// wantsReading returns whether the server's clock must be read now: to answer a cross-check, or to
+// begin a new series after one. Each step of the node calls it, so it also moves cross-checks on
+// that no reading would: it closes one that is complete, and opens one that had to wait.
 func (t *clockTracker) wantsReading() bool {
 	if check := t.judge.current.Load(); check != nil {
 		t.judge.tryClose(check) // a node that it waits for may have gone away
@@ -145,23 +159,26 @@ func (t *clockTracker) wantsReading() bool {
 	return t.judge.wantsReading(t.node)
 }
 
-// dropSettled drops the readings that would show again what a cross-check has just settled. Usually the last reading stays, as the beginning
-// of a new series.
+// dropSettled drops the readings that would show again what a cross-check has just settled. Usually
+// the last reading stays, as the beginning of a new series.
 func (t *clockTracker) dropSettled() {
 	b := &t.readings
 	switch check := b.check; {
 	case check == nil || !t.judge.isLastClosed(check):
-		// This node's readings had no part in the last cross-check, and our own clock may have gone wrong after the newest of them.
+		// This node's readings had no part in the last cross-check, and our own clock may have gone
+		// wrong after the newest of them.
 		*b = clockBaselines{}
 	case check.outcome == blameNobody && t.judge.cfg.isSmallJump(b.unsettled):
-		// The jump was too small for the other nodes to judge. Keep the readings, so that a wrong rate adds up until they can.
+		// The jump was too small for the other nodes to judge. Keep the readings, so that a wrong
+		// rate adds up until they can.
 		b.unsettled, b.check = clockJump{}, nil
 	default:
 		b.restart()
 	}
 }
 
-// requestCrossCheck opens a cross-check if this clock has an unsettled jump, and the judge is ready for one.
+// requestCrossCheck opens a cross-check if this clock has an unsettled jump, and the judge is ready
+// for one.
 func (t *clockTracker) requestCrossCheck() {
 	if b := &t.readings; b.unsettled.proven() {
 		if check := t.judge.open(t.node, b.unsettled); check != nil {

@@ -10,15 +10,18 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// These steps of a Voter read its server's fence counters, from which fencing tokens are made. They are part of rule 9 (docs/safety.md): a
-// server that has lost its data must not hand out lower tokens than before. counters.go has the argument.
+// These steps of a Voter read its server's fence counters, from which fencing tokens are made. They
+// are part of rule 9 (docs/safety.md): a server that has lost its data must not hand out lower
+// tokens than before. counters.go has the argument.
 
-// jumpPastLostFences returns the counters to store on a server that may have lost its latest fences, when too few other nodes answer to tell
-// them. known are the counters of those that did answer.
+// jumpPastLostFences returns the counters to store on a server that may have lost its latest
+// fences, when too few other nodes answer to tell them. known are the counters of those that did
+// answer.
 //
-// Usually that is the result: fences follow the clocks, so the server's clock will be above every lost fence by the time that it votes. That
-// fails if known, or the server's own counters, are far ahead of its clock. Then the result is higher still, by what may have been lost, and
-// the operator is warned. ok is that of readCounters.
+// Usually that is the result: fences follow the clocks, so the server's clock will be above every
+// lost fence by the time that it votes. That fails if known, or the server's own counters, are far
+// ahead of its clock. Then the result is higher still, by what may have been lost, and the operator
+// is warned. ok is that of readCounters.
 func (v *Voter) jumpPastLostFences(c Conn, known map[string]string) (_ map[string]string, ok bool) {
 	own, micros, ok := v.readCounters(c)
 	if !ok {
@@ -31,9 +34,10 @@ func (v *Voter) jumpPastLostFences(c Conn, known map[string]string) (_ map[strin
 	return own, true
 }
 
-// readCounters returns the server's counters by stripe, and its time in microseconds. It leaves out damaged counters and reports them. ok is
-// false if the server did not answer, refused, or has another marker than we thought: then it may have just lost its counters. A refusal
-// makes a node unfit, unless it votes.
+// readCounters returns the server's counters by stripe, and its time in microseconds. It leaves out
+// damaged counters and reports them. ok is false if the server did not answer, refused, or has
+// another marker than we thought: then it may have just lost its counters. A refusal makes a node
+// unfit, unless it votes.
 func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
 	ctx := context.Background()
 	// This is HMGET and not HGETALL: acquires need HMGET, and this shows that the user may call it.

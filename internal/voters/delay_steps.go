@@ -8,20 +8,22 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Rule 4 (docs/safety.md): a server whose marker is missing or outdated may have forgotten a lock that is still held. If it voted at once,
-// it could complete a second quorum for that lock. So the first client to notice writes a nonce, a random marker, and the server has no
-// vote until the same nonce has been there for a restart delay, guard + F. By then every forgotten lock has expired: a replaced master
-// stops granting within F, and no lock outlasts its last grant by more than the guard. Another loss of data removes the nonce, and the
-// delay begins anew.
+// Rule 4 (docs/safety.md): a server whose marker is missing or outdated may have forgotten a lock
+// that is still held. If it voted at once, it could complete a second quorum for that lock. So the
+// first client to notice writes a nonce, a random marker, and the server has no vote until the same
+// nonce has been there for a restart delay, guard + F. By then every forgotten lock has expired: a
+// replaced master stops granting within F, and no lock outlasts its last grant by more than the
+// guard. Another loss of data removes the nonce, and the delay begins anew.
 
-// advanceToVote takes the next step for a node that has no fault, but no vote either. stage is that of its marker. Over several calls it
-// writes a nonce, lets the restart delay pass, collects the fence counters, and writes the vote. Each call publishes the node's state, and
-// either writes a marker or schedules the next inspection.
+// advanceToVote takes the next step for a node that has no fault, but no vote either. stage is that
+// of its marker. Over several calls it writes a nonce, lets the restart delay pass, collects the
+// fence counters, and writes the vote. Each call publishes the node's state, and either writes a
+// marker or schedules the next inspection.
 func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 	now := v.cfg.Clock.Mono()
 
-	// 1. The node, or the whole keyspace, may belong to clients with other settings. Then it is unfit, until our nonce has replaced their
-	// marker.
+	// 1. The node, or the whole keyspace, may belong to clients with other settings. Then it is
+	// unfit, until our nonce has replaced their marker.
 	may := v.settings.permission(v.node)
 	if may.action == keepOut || may.action == takeOver {
 		v.schedule.inspectBy(now.Add(shortInterval))
@@ -35,14 +37,16 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		return
 	}
 
-	// 2. Publish until when it waits. An invalidated marker needs a new nonce even if it is one: a wrong clock, for example, may have
-	// expired the keys of locks that were renewed there during the delay.
+	// 2. Publish until when it waits. An invalidated marker needs a new nonce even if it is one: a
+	// wrong clock, for example, may have expired the keys of locks that were renewed there during
+	// the delay.
 	forgot := stage.needsNonce() || v.table.isMarkerInvalid(v.node)
 	quarantine := v.marker.stored.Note().Quarantine
 	over := v.delays.began(forMarker).Add(max(v.cfg.restartDelay, quarantine))
 	switch {
 	case may.action == awaitOthers && now < v.delays.firstSeen(forMarker).Add(v.cfg.BaseTimeout):
-		// The other nodes will answer in a moment. Until then the node's state counts as open, so that acquires wait for them, too.
+		// The other nodes will answer in a moment. Until then the node's state counts as open, so
+		// that acquires wait for them, too.
 		over = now
 		v.schedule.inspectBy(v.delays.firstSeen(forMarker).Add(v.cfg.BaseTimeout))
 	case forgot:
@@ -82,7 +86,8 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 	case v.clocks.doubtsOurClock(): // a clock in doubt cannot tell that the delay is over
 		v.schedule.inspectBy(now.Add(shortInterval))
 	default:
-		// The vote takes the other nodes' fence counters (rule 9). Until they are there, each call asks again.
+		// The vote takes the other nodes' fence counters (rule 9). Until they are there, each call
+		// asks again.
 		v.schedule.inspectBy(now.Add(v.cfg.BaseTimeout))
 		counters, byClock, ok := v.counters.collect(v.node, max(v.delays.firstSeen(forMarker), v.delays.firstSeen(forSeat)))
 		// If there is only one node, it has skipped lost fences with its nonce.

@@ -2,21 +2,24 @@ package voters
 
 import "sync/atomic"
 
-// A stamp records when a node's restart delay began. To write one, or to tell its age, takes the times of a majority of the nodes
-// (delay_stamp.go), and each server can only be asked by its own node's goroutine. So a node that needs the times opens a collection here
-// and wakes the others. Each adds its server's time in its next step, and wakes the first node again.
+// A stamp records when a node's restart delay began. To write one, or to tell its age, takes the
+// times of a majority of the nodes (delay_stamp.go), and each server can only be asked by its own
+// node's goroutine. So a node that needs the times opens a collection here and wakes the others.
+// Each adds its server's time in its next step, and wakes the first node again.
 
-// timeCollector collects the nodes' times for the restart delays that need them to read or write a stamp.
+// timeCollector collects the nodes' times for the restart delays that need them to read or write a
+// stamp.
 type timeCollector struct {
 	cfg      *config
 	table    *nodeTable
 	progress func(node int) // is called, without a mutex, when a node begins or ceases to collect
 
-	// ignoreStamps says that the stamps of nonces are neither read nor written, see Voters.IgnoreStamps.
+	// ignoreStamps says that the stamps of nonces are neither read nor written, see
+	// Voters.IgnoreStamps.
 	ignoreStamps atomic.Bool
 
-	// open has the collections by the node that waits and the kind of its delay; nil where there is none. It is guarded by table.mu, like
-	// the collections themselves.
+	// open has the collections by the node that waits and the kind of its delay; nil where there is
+	// none. It is guarded by table.mu, like the collections themselves.
 	open [][delayKinds]*nodeTimes
 }
 
@@ -30,7 +33,8 @@ func (tc *timeCollector) begin(i int, kind delayKind) {
 	tc.table.wake()
 }
 
-// finish drops a collection that has served its purpose, and has all nodes look at the result: a shorter delay may shorten theirs.
+// finish drops a collection that has served its purpose, and has all nodes look at the result: a
+// shorter delay may shorten theirs.
 func (tc *timeCollector) finish(i int, kind delayKind) {
 	tc.drop(i, kind)
 	tc.table.wake()
@@ -64,7 +68,8 @@ func (tc *timeCollector) lacking(i int) (lacking []*nodeTimes) {
 	return lacking
 }
 
-// add gives node i's time to the collections that lacking returned before the time was asked for. process is its server's run_id.
+// add gives node i's time to the collections that lacking returned before the time was asked for.
+// process is its server's run_id.
 func (tc *timeCollector) add(lacking []*nodeTimes, i int, process string, micros int64) {
 	tc.table.mu.Lock()
 	for _, r := range lacking {
@@ -74,8 +79,9 @@ func (tc *timeCollector) add(lacking []*nodeTimes, i int, process string, micros
 	tc.table.wake()
 }
 
-// timeFor returns the time by node i's open collection for a delay. ok is false while it needs more readings: until it has a majority, until
-// it has node i's own, with which the stored stamp is read, and while the clocks disagree and another node may still answer.
+// timeFor returns the time by node i's open collection for a delay. ok is false while it needs more
+// readings: until it has a majority, until it has node i's own, with which the stored stamp is
+// read, and while the clocks disagree and another node may still answer.
 func (tc *timeCollector) timeFor(i int, kind delayKind) (now majorityTime, ok bool) {
 	wall := tc.cfg.Clock.Wall()
 	tc.table.mu.Lock()

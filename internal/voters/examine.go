@@ -12,8 +12,9 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// This file serves Pool.Check, and so redlock doctor: it tells an operator whether each node votes, and if not, what to do. Examine looks at
-// each server through a connection of its own, and Judge then combines the findings. Neither changes a marker.
+// This file serves Pool.Check, and so redlock doctor: it tells an operator whether each node votes,
+// and if not, what to do. Examine looks at each server through a connection of its own, and Judge
+// then combines the findings. Neither changes a marker.
 
 // Finding is what a server looks like to an operator.
 type Finding struct {
@@ -30,20 +31,22 @@ type Finding struct {
 
 	inspectionResult
 	serverTime int64 // in microseconds since 1970; 0 if it was not read
-	// stamps are the stored stamps, which tell when the restart delays of its nonce and its claim began.
+	// stamps are the stored stamps, which tell when the restart delays of its nonce and its claim
+	// began.
 	stamps  [delayKinds]string
 	stamped bool // the stamp of its nonce is valid. Set by Judge
 }
 
 const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")
 
-// Examine looks at node i's server, given its replies to Inspection and, for a slot, the census that has led to it. It changes no marker. It
-// takes up to a few seconds, or until c breaks.
+// Examine looks at node i's server, given its replies to Inspection and, for a slot, the census
+// that has led to it. It changes no marker. It takes up to a few seconds, or until c breaks.
 func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
 	f := &Finding{inspectionResult: vs.cfg.parseInspection(i, inspection), Needed: inspection}
 	info := inspection[0].(*redis.StringCmd)
 
-	// 1. Without a guard, a server votes even if it refuses INFO. The inspection has not read the marker then, but the lock script would.
+	// 1. Without a guard, a server votes even if it refuses INFO. The inspection has not read the
+	// marker then, but the lock script would.
 	if vs.Guard == 0 {
 		if f.Needed = inspection[1:]; reason.IsDenied(info.Err()) {
 			f.Advise(reasonNoInfo)
@@ -74,8 +77,9 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	return f
 }
 
-// examineReplicas finds out with a new prober whether a master's replicas follow it. If they do, it checks that the master's min-replicas
-// settings fit the failover time, provided that our user may read them.
+// examineReplicas finds out with a new prober whether a master's replicas follow it. If they do, it
+// checks that the master's min-replicas settings fit the failover time, provided that our user may
+// read them.
 func (f *Finding) examineReplicas(c Exchanger, prober replicaProber, failover time.Duration) {
 	prober.replicas = f.server.Replicas
 	prober.probeUntilAcked(c)
@@ -95,20 +99,23 @@ func (f *Finding) Advise(what error) {
 	}
 }
 
-// Refused records why the server refuses the commands of a lock, if it does. That takes the place of what the inspection has found, unless
-// the refusal is only a symptom: of a kind of server that never votes, or of a slot that is not served.
+// Refused records why the server refuses the commands of a lock, if it does. That takes the place
+// of what the inspection has found, unless the refusal is only a symptom: of a kind of server that
+// never votes, or of a slot that is not served.
 func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.slotFault, why, f.fault) }
 
-// Forbidden is Refused for missing ACL permissions. They are shown even beside another cause, so that one check lists all there is to do.
+// Forbidden is Refused for missing ACL permissions. They are shown even beside another cause, so
+// that one check lists all there is to do.
 func (f *Finding) Forbidden(why error) {
 	if f.Refused(why); f.fault != why {
 		f.Advise(why)
 	}
 }
 
-// Judge decides for each node whether it votes, and completes its finding. findings has nil for a node that did not answer. Judge has no
-// rules of its own: it asks those of an imaginary new pool that has seen the findings (dryRun). What this pool has seen of clocks and
-// restart delays counts for more.
+// Judge decides for each node whether it votes, and completes its finding. findings has nil for a
+// node that did not answer. Judge has no rules of its own: it asks those of an imaginary new pool
+// that has seen the findings (dryRun). What this pool has seen of clocks and restart delays counts
+// for more.
 func (vs *Voters) Judge(findings []*Finding) {
 	dry := newDryRun(vs.cfg, findings, vs.settings.quarantineUntil.Load(), !vs.times.ignoreStamps.Load())
 	for i, f := range findings {
@@ -117,8 +124,9 @@ func (vs *Voters) Judge(findings []*Finding) {
 		}
 		f.Disagrees, f.Why = dry.settings.authors[i].isForeign(), f.fault
 
-		// The server's own fault comes first, and then this pool's reason, which knows how long a delay lasts. But if this pool holds the
-		// node unfit, that may be out of date: an idle pool does not look, and the server may have been repaired since.
+		// The server's own fault comes first, and then this pool's reason, which knows how long a
+		// delay lasts. But if this pool holds the node unfit, that may be out of date: an idle pool
+		// does not look, and the server may have been repaired since.
 		if vs.Unfit(i) == nil {
 			f.Why = cmp.Or(f.Why, vs.Why(i))
 		}

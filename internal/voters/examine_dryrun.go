@@ -10,11 +10,13 @@ import (
 	"github.com/redlock/redlock/internal/roster"
 )
 
-// Pool.Check must give the verdict that a pool would, without writing anything. So it makes a dry run: it enters its findings, one for each
-// server, into new instances of the parts by which a pool decides, and asks them. A server needs both a vote marker and, with three or more
-// nodes, a seat in the roster. Either may take a restart delay, whose beginning a stamp on the server records.
+// Pool.Check must give the verdict that a pool would, without writing anything. So it makes a dry
+// run: it enters its findings, one for each server, into new instances of the parts by which a pool
+// decides, and asks them. A server needs both a vote marker and, with three or more nodes, a seat
+// in the roster. Either may take a restart delay, whose beginning a stamp on the server records.
 
-// dryRun is an imaginary pool with our settings that has just heard all nodes. Nobody else has its parts, so it needs no mutex.
+// dryRun is an imaginary pool with our settings that has just heard all nodes. Nobody else has its
+// parts, so it needs no mutex.
 type dryRun struct {
 	cfg      *config
 	findings []*Finding // nil for a node that did not answer
@@ -23,14 +25,16 @@ type dryRun struct {
 	roster   *roster.SeatTable // nil if the nodes have no seats
 }
 
-// newDryRun enters the findings. quarantined is the end of the real pool's quarantine, which is taken over because the node that caused it
-// may no longer show it. trustStamps says whether a nonce's stamp counts towards its delay.
+// newDryRun enters the findings. quarantined is the end of the real pool's quarantine, which is
+// taken over because the node that caused it may no longer show it. trustStamps says whether a
+// nonce's stamp counts towards its delay.
 func newDryRun(cfg *config, findings []*Finding, quarantined clock.Mono, trustStamps bool) *dryRun {
 	t := newNodeTable(cfg)
 	dry := &dryRun{cfg: cfg, findings: findings, table: t, settings: newSettingsCheck(cfg, t), roster: cfg.newRoster()}
 	dry.settings.quarantineFloor = quarantined
 
-	// Every server that has answered begins as a waiting node, whose marker is as old as its stamp says.
+	// Every server that has answered begins as a waiting node, whose marker is as old as its stamp
+	// says.
 	now, hasTime := dry.timeOfDay()
 	for i, f := range findings {
 		if f == nil {
@@ -55,8 +59,9 @@ func newDryRun(cfg *config, findings []*Finding, quarantined clock.Mono, trustSt
 	return dry
 }
 
-// firstStep does in memory what node i's Voter would do first, once all findings are entered. It makes a server unfit that has a fault or a
-// damaged marker, pretends that one without a marker has got our nonce, and begins any quarantine that the marker calls for.
+// firstStep does in memory what node i's Voter would do first, once all findings are entered. It
+// makes a server unfit that has a fault or a damaged marker, pretends that one without a marker has
+// got our nonce, and begins any quarantine that the marker calls for.
 func (dry *dryRun) firstStep(i int, f *Finding) {
 	f.fault = cmp.Or(f.fault, dry.table.duplicateFault(i))
 	switch author := &dry.settings.authors[i]; {
@@ -71,7 +76,8 @@ func (dry *dryRun) firstStep(i int, f *Finding) {
 	}
 }
 
-// timeOfDay returns the time by the servers' clocks in the findings, for the age of a stamp. ok is false without a majority.
+// timeOfDay returns the time by the servers' clocks in the findings, for the age of a stamp. ok is
+// false without a majority.
 func (dry *dryRun) timeOfDay() (_ majorityTime, ok bool) {
 	read := make([]int64, len(dry.findings))
 	for i, f := range dry.findings {
@@ -82,8 +88,9 @@ func (dry *dryRun) timeOfDay() (_ majorityTime, ok bool) {
 	return majorityTimeOf(read, dry.cfg.Clock.Wall())
 }
 
-// explainSeat notes node i's seat in its finding, and returns why it has no vote by the roster. It returns nil if the roster is no obstacle:
-// the server counts, takes no part in it, or has a claim whose delay is over by its stamp.
+// explainSeat notes node i's seat in its finding, and returns why it has no vote by the roster. It
+// returns nil if the roster is no obstacle: the server counts, takes no part in it, or has a claim
+// whose delay is over by its stamp.
 func (dry *dryRun) explainSeat(i int) error {
 	if dry.roster == nil {
 		return nil
@@ -104,7 +111,8 @@ func (dry *dryRun) explainSeat(i int) error {
 	return seatError(s, hasVote, left)
 }
 
-// explainMarker returns why node i has no vote by the markers; nil if it has one, or a pool would give it one without a delay.
+// explainMarker returns why node i has no vote by the markers; nil if it has one, or a pool would
+// give it one without a delay.
 func (dry *dryRun) explainMarker(i int) error {
 	got := dry.findings[i]
 	stage := dry.cfg.stageOf(got.stored.Marker, got.server.Run)
@@ -116,8 +124,8 @@ func (dry *dryRun) explainMarker(i int) error {
 	left := max(may.until, author.since.Add(max(dry.cfg.restartDelay, author.note.Quarantine))).Sub(dry.cfg.Clock.Mono())
 	switch {
 	case may.action == keepOut, may.action == takeOver, stage == cleared, may.why == reasonFirstSlot, may.why == reasonTooFew:
-		// Time alone will not help, or the node needs no delay. The marker's own reason comes first, because the permission would speak of a
-		// takeover, which Check does not begin.
+		// Time alone will not help, or the node needs no delay. The marker's own reason comes
+		// first, because the permission would speak of a takeover, which Check does not begin.
 		return cmp.Or(dry.cfg.whyNotOurs(i, author), may.why)
 	case stage == legacy: // in this case and the next two, no pool has written a nonce yet
 		return reason.Format("its data has the format %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
@@ -134,8 +142,8 @@ func (dry *dryRun) explainMarker(i int) error {
 	return nil
 }
 
-// explainQuarantine returns why no node's vote gives a new lock, because clients with other settings may hold some; nil if there is no
-// quarantine.
+// explainQuarantine returns why no node's vote gives a new lock, because clients with other
+// settings may hold some; nil if there is no quarantine.
 func (dry *dryRun) explainQuarantine() error {
 	left := dry.settings.quarantine()
 	if left <= 0 {

@@ -9,8 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// This file turns the pool's table of nodes into answers for callers and operators. It decides nothing. A waiting node is one in its restart
-// delay, and a node is excluded if this pool does without its vote because its clock has jumped (clock_judge.go).
+// This file turns the pool's table of nodes into answers for callers and operators. It decides
+// nothing. A waiting node is one in its restart delay, and a node is excluded if this pool does
+// without its vote because its clock has jumped (clock_judge.go).
 
 // voteExplainer tells whether a node votes, why not, and when it will. It has no state of its own.
 type voteExplainer struct {
@@ -29,8 +30,9 @@ func (e *voteExplainer) votes(i int) bool {
 	return e.table.nodes[i].state == voting && (excluded == 0 || e.cfg.Clock.Mono() >= excluded)
 }
 
-// why returns why node i has no vote now. An exclusion for its clock comes first, then a reason that its Voter has published. For a node
-// that is merely waiting, it says what is left to wait for. It returns nil for a node that votes, is away, or has not been seen.
+// why returns why node i has no vote now. An exclusion for its clock comes first, then a reason
+// that its Voter has published. For a node that is merely waiting, it says what is left to wait
+// for. It returns nil for a node that votes, is away, or has not been seen.
 func (e *voteExplainer) why(i int) error {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
@@ -59,26 +61,32 @@ func (e *voteExplainer) why(i int) error {
 	}
 }
 
-// QuorumForecast says when enough nodes will vote for a new lock. It is zero if they do, or if it takes more than time.
+// QuorumForecast says when enough nodes will vote for a new lock. It is zero if they do, or if it
+// takes more than time.
 type QuorumForecast struct {
 	In time.Duration
-	// Text is one explanation for all nodes; empty unless restart delays alone account for the missing votes.
+	// Text is one explanation for all nodes; empty unless restart delays alone account for the
+	// missing votes.
 	Text string
-	// IsNew says that the waiting nodes had no marker, and none has voted for this pool, so the whole keyspace may be new.
+	// IsNew says that the waiting nodes had no marker, and none has voted for this pool, so the
+	// whole keyspace may be new.
 	IsNew bool
 }
 
-// afterFlush is the advice for a loss of data, whose most common cause is a test that flushes its servers.
+// afterFlush is the advice for a loss of data, whose most common cause is a test that flushes its
+// servers.
 const afterFlush = "After a flush in a test, call redlocktest.Init"
 
-// forecastQuorum returns when a quorum will vote: if k votes are missing, at the k-th earliest end of a restart delay or an exclusion.
-// refusals has, by node, the reason with which each has just failed a request, and may be nil.
+// forecastQuorum returns when a quorum will vote: if k votes are missing, at the k-th earliest end
+// of a restart delay or an exclusion. refusals has, by node, the reason with which each has just
+// failed a request, and may be nil.
 func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
 
-	// 1. Count the votes that are lacking, and collect the times at which more will come. waits counts the nodes whose restart delay has a
-	// known end, and fresh those of them that had no marker.
+	// 1. Count the votes that are lacking, and collect the times at which more will come. waits
+	// counts the nodes whose restart delay has a known end, and fresh those of them that had no
+	// marker.
 	var ends []clock.Mono
 	now, lacking, waits, fresh := e.cfg.Clock.Mono(), e.cfg.Need, 0, 0
 	for i := range e.table.nodes {
@@ -107,7 +115,8 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 		return QuorumForecast{}
 	}
 
-	// 2. Sum up the cause. Advise redlock init only if no node has ever voted for us: otherwise locks may be held, and it would be unsafe.
+	// 2. Sum up the cause. Advise redlock init only if no node has ever voted for us: otherwise
+	// locks may be held, and it would be unsafe.
 	o := QuorumForecast{In: Readable(ends[lacking-1].Sub(now))}
 	switch {
 	case waits < lacking:
@@ -125,8 +134,9 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	return o
 }
 
-// announce tells the operator if restart delays keep the pool from a quorum. The gate calls it before it lets acquires go on. If the
-// keyspace is new, it notes that, so that the nodes' own reports need not be warnings.
+// announce tells the operator if restart delays keep the pool from a quorum. The gate calls it
+// before it lets acquires go on. If the keyspace is new, it notes that, so that the nodes' own
+// reports need not be warnings.
 func (e *voteExplainer) announce() {
 	o := e.forecastQuorum(nil)
 	if o.Text == "" {
@@ -140,8 +150,8 @@ func (e *voteExplainer) announce() {
 	}
 }
 
-// kindOfLoss returns how to report that node i has no vote: as VoteAwaited if it only sits out the first restart delay of a new keyspace
-// that has been announced, and otherwise as VoteLost.
+// kindOfLoss returns how to report that node i has no vote: as VoteAwaited if it only sits out the
+// first restart delay of a new keyspace that has been announced, and otherwise as VoteLost.
 func (e *voteExplainer) kindOfLoss(i int) EventKind {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
@@ -151,7 +161,8 @@ func (e *voteExplainer) kindOfLoss(i int) EventKind {
 	return VoteLost
 }
 
-// Readable returns a remaining time as messages show it: rounded up to a multiple of 10 ms, and never 0.
+// Readable returns a remaining time as messages show it: rounded up to a multiple of 10 ms, and
+// never 0.
 func Readable(d time.Duration) time.Duration {
 	const step = 10 * time.Millisecond
 	return max(step, (d + step - 1).Truncate(step))

@@ -10,18 +10,21 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// This is part of rule 3 (docs/safety.md): the marker names the server's run, which ends with a promotion. A master can become a replica,
-// copy another master's data and be promoted again, all without closing a connection. The marker that it has then may be the one that our
-// requests ask for, although locks have been lost on the way. Only INFO shows the promotion. So on a server that has replicas, a batch of
-// requests ends with a master check, an INFO replication, and its grants count only if that still shows the run that we know. Only a batch
-// that follows the last check very closely needs none.
+// This is part of rule 3 (docs/safety.md): the marker names the server's run, which ends with a
+// promotion. A master can become a replica, copy another master's data and be promoted again, all
+// without closing a connection. The marker that it has then may be the one that our requests ask
+// for, although locks have been lost on the way. Only INFO shows the promotion. So on a server that
+// has replicas, a batch of requests ends with a master check, an INFO replication, and its grants
+// count only if that still shows the run that we know. Only a batch that follows the last check
+// very closely needs none.
 
-// minFailbackTime is not enough time for a master to become a replica, copy the new master's data and be promoted again. A master check that
-// is more recent than this makes another unnecessary.
+// minFailbackTime is not enough time for a master to become a replica, copy the new master's data
+// and be promoted again. A master check that is more recent than this makes another unnecessary.
 const minFailbackTime = 5 * time.Millisecond
 
-// MasterCheck returns the command to send after a batch that leaves now; give it to PassesMasterCheck once it is answered. It returns nil if
-// the server cannot fail over, or if the last check is so fresh that the batch will probably be answered within minFailbackTime of it.
+// MasterCheck returns the command to send after a batch that leaves now; give it to
+// PassesMasterCheck once it is answered. It returns nil if the server cannot fail over, or if the
+// last check is so fresh that the batch will probably be answered within minFailbackTime of it.
 func (v *Voter) MasterCheck(now clock.Mono) redis.Cmder {
 	if !v.cfg.mayFailOver(v.server) || now.Sub(v.masterCheckedAt) < minFailbackTime/2 {
 		return nil
@@ -29,14 +32,16 @@ func (v *Voter) MasterCheck(now clock.Mono) redis.Cmder {
 	return redis.NewStringCmd(context.Background(), "info", "replication")
 }
 
-// NeedsMasterCheck returns whether a batch that left without a master check has taken so long that it needs one after all.
+// NeedsMasterCheck returns whether a batch that left without a master check has taken so long that
+// it needs one after all.
 func (v *Voter) NeedsMasterCheck(now clock.Mono) bool {
 	return v.cfg.mayFailOver(v.server) && now.Sub(v.masterCheckedAt) >= minFailbackTime
 }
 
-// PassesMasterCheck returns whether the votes of a batch count. They do not if the server's witnesses have not named it lately, or if the
-// check shows another promotion, a replica, or replicas that have long been silent. asked is when the check left; a nil check means that
-// none was needed.
+// PassesMasterCheck returns whether the votes of a batch count. They do not if the server's
+// witnesses have not named it lately, or if the check shows another promotion, a replica, or
+// replicas that have long been silent. asked is when the check left; a nil check means that none
+// was needed.
 func (v *Voter) PassesMasterCheck(check redis.Cmder, asked clock.Mono) bool {
 	if v.StaleMaster() != nil {
 		return false
@@ -58,8 +63,8 @@ func (v *Voter) PassesMasterCheck(check redis.Cmder, asked clock.Mono) bool {
 	return true
 }
 
-// DoubtServer says that the server has refused a write as a replaced master does. The node has a fault until a new connection has shown
-// where its name leads now.
+// DoubtServer says that the server has refused a write as a replaced master does. The node has a
+// fault until a new connection has shown where its name leads now.
 func (v *Voter) DoubtServer() {
 	if v.fault == nil {
 		v.fault, v.redial = reason.Text("it takes no writes: its replica may have been promoted"), true
@@ -67,9 +72,10 @@ func (v *Voter) DoubtServer() {
 	}
 }
 
-// StaleMaster returns an error if the server may have been replaced more than F ago, because its witnesses have not named it since: the
-// other masters of its cluster, or its replicas (rule 6). It also does so while a slot is not served, or a fail-back is suspected. Then
-// none of the server's grants and renewals count.
+// StaleMaster returns an error if the server may have been replaced more than F ago, because its
+// witnesses have not named it since: the other masters of its cluster, or its replicas (rule 6). It
+// also does so while a slot is not served, or a fail-back is suspected. Then none of the server's
+// grants and renewals count.
 func (v *Voter) StaleMaster() error {
 	if err := v.slot.fault(); err != nil || !v.cfg.needsReplicaProbes(v.server) {
 		return err

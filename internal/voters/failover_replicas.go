@@ -14,16 +14,19 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// Rule 6 (docs/safety.md), with a master's replicas as its witnesses. min-replicas-to-write is meant to stop a master once its replicas have
-// left it for a successor. But a master that wakes from a freeze reads acknowledgements that have waited in its sockets, shows no lag, and
-// accepts writes for another min-replicas-max-lag, perhaps after the successor has begun to vote.
+// Rule 6 (docs/safety.md), with a master's replicas as its witnesses. min-replicas-to-write is
+// meant to stop a master once its replicas have left it for a successor. But a master that wakes
+// from a freeze reads acknowledgements that have waited in its sockets, shows no lag, and accepts
+// writes for another min-replicas-max-lag, perhaps after the successor has begun to vote.
 //
-// So we do not take the master's word, and probe it: we read our clock, then the master's replication offset, and then we write. A replica
-// that acknowledges a higher offset still followed this master after that reading of our clock. If enough have done so, the master's
-// answers count for one term from that reading. A term is F, the failover time (WithFailover), which a successor's restart delay
-// covers. But see config.replicaTerm for an F below 3 s.
+// So we do not take the master's word, and probe it: we read our clock, then the master's
+// replication offset, and then we write. A replica that acknowledges a higher offset still followed
+// this master after that reading of our clock. If enough have done so, the master's answers count
+// for one term from that reading. A term is F, the failover time (WithFailover), which a
+// successor's restart delay covers. But see config.replicaTerm for an F below 3 s.
 //
-// The probes also show a fail-back: a master that has been replaced, and has then got its replicas back (failback.go).
+// The probes also show a fail-back: a master that has been replaced, and has then got its replicas
+// back (failback.go).
 
 const (
 	ackEvery           = time.Second           // how often replicas acknowledge, unless WAIT asks
@@ -31,20 +34,25 @@ const (
 	maxProbes          = 64                    // how many unacknowledged ones are remembered
 	longestProbePause  = 10 * time.Second      // between probes, however long the term is
 	shortestProbePause = 50 * time.Millisecond // between probes while an acknowledgement is awaited
-	// quickRedials is the number of redials without a pause: most failovers end within so many. Later ones come once a second.
+	// quickRedials is the number of redials without a pause: most failovers end within so many.
+	// Later ones come once a second.
 	quickRedials = 12
 
-	// waitSlack is how late an idle server notices that WAIT has timed out, with the default hz of 10.
+	// waitSlack is how late an idle server notices that WAIT has timed out, with the default hz
+	// of 10.
 	waitSlack = 100 * time.Millisecond
 )
 
-// reasonResynced is the fault of a master that may have had a successor, see replicaProber.takeFailback.
+// reasonResynced is the fault of a master that may have had a successor, see
+// replicaProber.takeFailback.
 const reasonResynced = reason.Text("all its replicas were denied a partial resync, so one may have been the master meanwhile: it waits as after a " +
 	"failover. If they only restarted: keep two replicas, restart one at a time, and run redlock ready after each")
 
-// replicaProber probes a master's replicas, and says for how long the master's answers count. It is for one goroutine.
+// replicaProber probes a master's replicas, and says for how long the master's answers count. It is
+// for one goroutine.
 //
-// Its evidence belongs to a run, not to a connection: a connection may outlive a freeze, and a new one need not wait for a new probe.
+// Its evidence belongs to a run, not to a connection: a connection may outlive a freeze, and a new
+// one need not wait for a new probe.
 type replicaProber struct {
 	cfg  *config
 	node int
@@ -61,28 +69,31 @@ type replicaProber struct {
 
 	nextAt clock.Mono // when the next probe is due
 	acks   ackWait
-	// redials is how often the node has redialled because the term was over, since the replicas last kept up.
+	// redials is how often the node has redialled because the term was over, since the replicas
+	// last kept up.
 	redials int
 
 	noPublish bool  // the server refuses PUBLISH, so probes write to a hash
 	noWait    error // the advice for a server that refuses WAIT; nil if it does not
 }
 
-// ackWait is the time in which a term is over, or nearly so, and the replicas are given a chance to renew it.
+// ackWait is the time in which a term is over, or nearly so, and the replicas are given a chance to
+// renew it.
 type ackWait struct {
 	overdue  bool       // the last probe found little left of the term, or nothing
 	since    clock.Mono // when a probe first found that
 	sentWait bool       // WAIT has been sent, which is done once in each such time
 }
 
-// needsReplicaProbes returns whether a server counts only while its replicas follow it. That applies to a master with min-replicas-to-write:
-// one without is meant to go on alone.
+// needsReplicaProbes returns whether a server counts only while its replicas follow it. That
+// applies to a master with min-replicas-to-write: one without is meant to go on alone.
 func (cfg *config) needsReplicaProbes(s serverinfo.Server) bool {
 	return cfg.Guard > 0 && cfg.Failover > 0 && s.Replicas.Required && s.Fault == nil
 }
 
-// replicaTerm returns for how long an acknowledged probe counts: F, but at least 3 s. No min-replicas-max-lag stops a replaced master sooner,
-// so a shorter F is a mistake, on which serverinfo advises.
+// replicaTerm returns for how long an acknowledged probe counts: F, but at least 3 s. No
+// min-replicas-max-lag stops a replaced master sooner, so a shorter F is a mistake, on which
+// serverinfo advises.
 func (cfg *config) replicaTerm() time.Duration { return max(cfg.Failover, serverinfo.MinFailover) }
 
 // reset forgets all evidence, as for another run.
@@ -93,18 +104,18 @@ func (p *replicaProber) termLeft() time.Duration {
 	return p.term.Left(p.cfg.replicaTerm(), p.cfg.Clock.Now())
 }
 
-// expiredUnnoticed returns whether the term is over although no probe has found it running out. That happens when our machine is suspended,
-// which nextAt, on the monotonic clock, does not show.
+// expiredUnnoticed returns whether the term is over although no probe has found it running out.
+// That happens when our machine is suspended, which nextAt, on the monotonic clock, does not show.
 func (p *replicaProber) expiredUnnoticed() bool { return !p.acks.overdue && p.termLeft() <= 0 }
 
-// awaitsAcks returns whether an acknowledgement is overdue, but healthy replicas may not have sent it yet. Until then it is too early to
-// give up on the master.
+// awaitsAcks returns whether an acknowledgement is overdue, but healthy replicas may not have sent
+// it yet. Until then it is too early to give up on the master.
 func (p *replicaProber) awaitsAcks() bool {
 	return p.acks.overdue && p.cfg.Clock.Mono() < p.acksDue()
 }
 
-// acksDue returns until when an overdue acknowledgement is awaited. A replica that has just copied the data gets the stream only after its
-// first acknowledgement, so it may take two.
+// acksDue returns until when an overdue acknowledgement is awaited. A replica that has just copied
+// the data gets the stream only after its first acknowledgement, so it may take two.
 func (p *replicaProber) acksDue() clock.Mono {
 	return p.acks.since.Add(2*ackEvery + p.cfg.BaseTimeout)
 }
@@ -124,37 +135,41 @@ func (p *replicaProber) fault() error {
 	return reason.Text("its replicas have acknowledged no recent write: one may have been promoted; check the replicas")
 }
 
-// takeFailback returns true, once, if the master may have had a successor: no pool has seen its replicas follow for a term, and all were
-// denied a partial resynchronisation since the counts that the server stores. Until this call, fault gives that as the reason why
-// the master's answers do not count.
+// takeFailback returns true, once, if the master may have had a successor: no pool has seen its
+// replicas follow for a term, and all were denied a partial resynchronisation since the counts that
+// the server stores. Until this call, fault gives that as the reason why the master's answers do
+// not count.
 func (p *replicaProber) takeFailback() (suspected bool) {
 	suspected, p.failback = p.failback, false
 	return suspected
 }
 
-// storeResyncs returns the command that stores the pending counts of resynchronisations on the server. They are no longer pending afterwards.
+// storeResyncs returns the command that stores the pending counts of resynchronisations on the
+// server. They are no longer pending afterwards.
 func (p *replicaProber) storeResyncs() redis.Cmder {
 	store := p.resyncs.Write(p.stateKey())
 	p.resyncs = nil
 	return store
 }
 
-// countRedial notes that the node looks for another master because the term is over. It returns whether it may do so at once.
+// countRedial notes that the node looks for another master because the term is over. It returns
+// whether it may do so at once.
 func (p *replicaProber) countRedial() (atOnce bool) {
 	p.redials++
 	return p.redials <= quickRedials
 }
 
-// probeUntilAcked probes until the replicas have acknowledged, or have had their time, or the connection breaks. It sleeps in between, and
-// so is for an operator's connection, not for a node's goroutine.
+// probeUntilAcked probes until the replicas have acknowledged, or have had their time, or the
+// connection breaks. It sleeps in between, and so is for an operator's connection, not for a node's
+// goroutine.
 func (p *replicaProber) probeUntilAcked(c Exchanger) {
 	for p.probe(c) && p.awaitsAcks() {
 		time.Sleep(shortestProbePause)
 	}
 }
 
-// probe sends a new probe, renews the term by those that the replicas have acknowledged so far, and plans the next one. It returns false if
-// the connection broke.
+// probe sends a new probe, renews the term by those that the replicas have acknowledged so far, and
+// plans the next one. It returns false if the connection broke.
 func (p *replicaProber) probe(c Exchanger) bool {
 	ctx, began := context.Background(), p.cfg.Clock.Now()
 	if began.Mono > p.nextAt.Add(p.cfg.replicaTerm()/2) {
@@ -162,8 +177,9 @@ func (p *replicaProber) probe(c Exchanger) bool {
 		p.acks.overdue, p.acks.sentWait = false, false
 	}
 
-	// 1. Read the offset, and write. If the term is running out, WAIT asks the replicas to acknowledge at once, and a second INFO shows the
-	// result. Only their offsets are evidence, not the reply to WAIT.
+	// 1. Read the offset, and write. If the term is running out, WAIT asks the replicas to
+	// acknowledge at once, and a second INFO shows the result. Only their offsets are evidence, not
+	// the reply to WAIT.
 	stored := protocol.ReadResyncs(p.stateKey()) // first, so that it is not newer than INFO
 	before, write := redis.NewStringCmd(ctx, "info"), p.probeWrite()
 	cmds, after, blocks := []redis.Cmder{stored, before, write}, before, time.Duration(0)
@@ -210,12 +226,15 @@ func (p *replicaProber) probe(c Exchanger) bool {
 	return true
 }
 
-// judgeResyncs suspects a fail-back if all replicas were denied a partial resynchronisation since the stored counts, and notes the new
-// counts to store. r has the present counts, now is the server's time, and unbroken says that our term had not run out before this probe.
+// judgeResyncs suspects a fail-back if all replicas were denied a partial resynchronisation since
+// the stored counts, and notes the new counts to store. r has the present counts, now is the
+// server's time, and unbroken says that our term had not run out before this probe.
 //
-// A replica that restarts from an old snapshot, or that gets REPLICAOF after its start, is denied like one that was promoted. But if the
-// replicas were away for less than a term, no successor has ended its restart delay. A pool with an unbroken term knows that. A new pool could
-// not, and would take the vote from the running ones. So each pool stores when the replicas last followed, and that counts like our own term.
+// A replica that restarts from an old snapshot, or that gets REPLICAOF after its start, is denied
+// like one that was promoted. But if the replicas were away for less than a term, no successor has
+// ended its restart delay. A pool with an unbroken term knows that. A new pool could not, and would
+// take the vote from the running ones. So each pool stores when the replicas last followed, and
+// that counts like our own term.
 func (p *replicaProber) judgeResyncs(r protocol.Resyncs, stored protocol.StoredResyncs, now time.Time, unbroken bool) {
 	away := now.Sub(r.Followed(stored))
 	brief := unbroken || 0 <= away && away < p.cfg.replicaTerm()
@@ -223,8 +242,9 @@ func (p *replicaProber) judgeResyncs(r protocol.Resyncs, stored protocol.StoredR
 	p.resyncs = r.Update(stored, now, p.cfg.replicaTerm()-p.termLeft())
 }
 
-// planNext sets when the next probe is due, after one that began at the given time. While plenty is left of the term, probes come at their
-// regular pace. Otherwise they come in quick succession until acksDue, and then twice a second.
+// planNext sets when the next probe is due, after one that began at the given time. While plenty is
+// left of the term, probes come at their regular pace. Otherwise they come in quick succession
+// until acksDue, and then twice a second.
 func (p *replicaProber) planNext(began clock.Instant) {
 	now, every := p.cfg.Clock.Mono(), min(p.cfg.replicaTerm()/probesPerTerm, longestProbePause)
 	switch ample := p.termLeft() >= 2*every; {
@@ -242,8 +262,9 @@ func (p *replicaProber) planNext(began clock.Instant) {
 	}
 }
 
-// probeWrite returns a command that adds to the replication stream. PUBLISH stores nothing, and works on a server whose memory is full. But
-// locks must work without that permission, and a cluster does not replicate messages. Then it writes an empty field of the state hash.
+// probeWrite returns a command that adds to the replication stream. PUBLISH stores nothing, and
+// works on a server whose memory is full. But locks must work without that permission, and a
+// cluster does not replicate messages. Then it writes an empty field of the state hash.
 func (p *replicaProber) probeWrite() *redis.Cmd {
 	if p.noPublish || p.cfg.Slot(p.node).InCluster() {
 		return redis.NewCmd(context.Background(), "hset", p.stateKey(), protocol.ProbeField, "")
@@ -251,5 +272,6 @@ func (p *replicaProber) probeWrite() *redis.Cmd {
 	return redis.NewCmd(context.Background(), "publish", p.cfg.Keys.Channel("probe"), "")
 }
 
-// stateKey returns the key of the hash that has the node's marker and its counts of resynchronisations.
+// stateKey returns the key of the hash that has the node's marker and its counts of
+// resynchronisations.
 func (p *replicaProber) stateKey() string { return p.cfg.KeysOf(p.node).State() }

@@ -6,11 +6,13 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// These steps of a Voter drive its replicaProber (failover_replicas.go). A probe is a write to a master that its replicas have to
-// acknowledge. That shows that the master has not been replaced, and lets its answers count for a term, F (rule 6 of docs/safety.md).
+// These steps of a Voter drive its replicaProber (failover_replicas.go). A probe is a write to a
+// master that its replicas have to acknowledge. That shows that the master has not been replaced,
+// and lets its answers count for a term, F (rule 6 of docs/safety.md).
 
-// probeReplicas sends a probe if one is due. If the term is over and the replicas have had their time, it gives the server a fault, and has
-// the node look for its successor. It returns false if the connection broke.
+// probeReplicas sends a probe if one is due. If the term is over and the replicas have had their
+// time, it gives the server a fault, and has the node look for its successor. It returns false if
+// the connection broke.
 func (v *Voter) probeReplicas(c Conn) bool {
 	prober := &v.prober
 	if !v.cfg.needsReplicaProbes(v.server) {
@@ -32,8 +34,9 @@ func (v *Voter) probeReplicas(c Conn) bool {
 	return true
 }
 
-// applyResyncs acts on what the last probe has shown of the replicas' resynchronisations. If they suggest a fail-back (failback.go), the
-// server may lack a successor's locks, and its marker is invalidated. It returns false if the connection broke.
+// applyResyncs acts on what the last probe has shown of the replicas' resynchronisations. If they
+// suggest a fail-back (failback.go), the server may lack a successor's locks, and its marker is
+// invalidated. It returns false if the connection broke.
 func (v *Voter) applyResyncs(c Conn) bool {
 	stage := v.marker.stage()
 	// A server that needs a nonce begins a restart delay anyway.
@@ -43,8 +46,9 @@ func (v *Voter) applyResyncs(c Conn) bool {
 		v.chooseMarker()
 	}
 
-	// Store harmless counts, so that replicas which restart in turn do not add up to a fail-back. That is only for a server that keeps our
-	// marker: a new marker brings the counts with it, and a server of other clients must not be changed.
+	// Store harmless counts, so that replicas which restart in turn do not add up to a fail-back.
+	// That is only for a server that keeps our marker: a new marker brings the counts with it, and
+	// a server of other clients must not be changed.
 	keepsMarker := v.fault == nil && (stage == hasVote || stage == hasNonce)
 	if v.prober.resyncs == nil || !keepsMarker || v.table.isMarkerInvalid(v.node) || !v.marker.hasOurSettings() {
 		return true
@@ -53,7 +57,8 @@ func (v *Voter) applyResyncs(c Conn) bool {
 	return c.Exchange(store)
 }
 
-// withResyncs returns the hash fields to write with a marker: the given ones, and the counts of resynchronisations if there are any.
+// withResyncs returns the hash fields to write with a marker: the given ones, and the counts of
+// resynchronisations if there are any.
 func withResyncs(fields map[string]string, counts protocol.StoredResyncs) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, fields)

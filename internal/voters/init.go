@@ -16,20 +16,24 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// A new server has no marker, and so looks like one that has lost its data: the first lock would have to wait for a restart delay (rule 4
-// of docs/safety.md). With redlock init, an operator declares that the servers hold no lock. This file writes that declaration, the cleared
-// marker, through plain clients and without a pool. It is safe only under assumption 2, so it refuses wherever it can see a sign of earlier
-// use.
+// A new server has no marker, and so looks like one that has lost its data: the first lock would
+// have to wait for a restart delay (rule 4 of docs/safety.md). With redlock init, an operator
+// declares that the servers hold no lock. This file writes that declaration, the cleared marker,
+// through plain clients and without a pool. It is safe only under assumption 2, so it refuses
+// wherever it can see a sign of earlier use.
 
-// Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
-// two clients can own one lock, and no server can notice it: a server that lost its data looks like a new one. So Init changes nothing if
-// one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
-// its vote without a restart delay. A client with fewer nodes than Init was given is refused.
+// Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is
+// held there. That must be true. Otherwise two clients can own one lock, and no server can notice
+// it: a server that lost its data looks like a new one. So Init changes nothing if one of the nodes
+// does not answer, must not vote, was used before, or has the key of a lock. After Init, the first
+// client gives each node its vote without a restart delay. A client with fewer nodes than Init was
+// given is refused.
 //
 // Init also refuses a keyspace that belongs to best-effort clients (settings_unguarded.go). They
 // ignore its markers, and would go on taking locks.
 //
-// A repeated call changes nothing. It returns a *UsedError once a client has taken the markers over, or a server has restarted with one.
+// A repeated call changes nothing. It returns a *UsedError once a client has taken the markers
+// over, or a server has restarted with one.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	return InitSlots(ctx, clients, nil, prefix)
 }
@@ -43,7 +47,8 @@ func (*UsedError) Error() string {
 	return "redlock: the nodes were used before: each has its vote, or gets it back by itself after its restart delay; no node was changed"
 }
 
-// InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
+// InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot.
+// slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
 	return initNodes(ctx, clients, Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, true)
 }
@@ -96,8 +101,9 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 		}
 	}
 
-	// 3. Mark each, unless it has changed meanwhile. That takes two writes. A missing marker may go missing again, in a flush after the server
-	// was used, and a late write would then clear it wrongly. So a unique marker comes first, and only that is replaced by the cleared one.
+	// 3. Mark each, unless it has changed meanwhile. That takes two writes. A missing marker may go
+	// missing again, in a flush after the server was used, and a late write would then clear it
+	// wrongly. So a unique marker comes first, and only that is replaced by the cleared one.
 	rosters := cfg.firstRosters(found)
 	for i, client := range clients {
 		run, keys := found[i].server.Run, cfg.KeysOf(i)
@@ -117,8 +123,9 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 	return nil
 }
 
-// firstRosters returns, by node, the rosters that seat these servers together; nil if they have no seats. A roster names just these runs, so
-// an Init of some servers ends no restart delay in another list of nodes.
+// firstRosters returns, by node, the rosters that seat these servers together; nil if they have no
+// seats. A roster names just these runs, so an Init of some servers ends no restart delay in
+// another list of nodes.
 func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
 	if !cfg.hasRoster() {
 		return nil
@@ -131,8 +138,9 @@ func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
 	return roster.Bootstrap(cfg.Nodes, runs, stored, time.Now())
 }
 
-// inspectForInit inspects node i of n. It returns an error if the server must not vote, or has a marker of a keyspace with another number of
-// nodes, or an unknown one. A marker that an earlier Init has left unused is no obstacle.
+// inspectForInit inspects node i of n. It returns an error if the server must not vote, or has a
+// marker of a keyspace with another number of nodes, or an unknown one. A marker that an earlier
+// Init has left unused is no obstacle.
 func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, n int) (inspectionResult, error) {
 	inspection := cfg.inspectionCommands(i, alreadyKnown{})
 	sendInTurn(ctx, client, inspection)
@@ -167,21 +175,22 @@ func (v inspectionResult) writersNodeCount() int {
 	return terms.Nodes
 }
 
-// wasUsed returns whether the marker shows that the server may have had a vote. Any marker does, except two of the present run: that of
-// Init, and a nonce that was the server's first marker.
+// wasUsed returns whether the marker shows that the server may have had a vote. Any marker does,
+// except two of the present run: that of Init, and a nonce that was the server's first marker.
 func (v inspectionResult) wasUsed() bool {
 	m := v.stored.Marker
 	return m != "" && (m.IsLegacy() || m.Run() != v.server.Run || !m.IsCleared() && !m.IsNew())
 }
 
-// lacksVote returns whether the marker keeps the server from voting, under whichever settings: it is missing, of another run, or a nonce.
+// lacksVote returns whether the marker keeps the server from voting, under whichever settings: it
+// is missing, of another run, or a nonce.
 func (v inspectionResult) lacksVote() bool {
 	m := v.stored.Marker
 	return m.Run() != v.server.Run || !m.IsVote() && !m.IsCleared()
 }
 
-// areClearedTogether returns whether one Init has marked exactly these servers: each is cleared for so many nodes and, if they have seats,
-// has its own in the same roster as the others.
+// areClearedTogether returns whether one Init has marked exactly these servers: each is cleared for
+// so many nodes and, if they have seats, has its own in the same roster as the others.
 func (cfg *config) areClearedTogether(found []inspectionResult) bool {
 	for _, got := range found {
 		first, _ := roster.Parse(found[0].stored.Roster, len(found))
@@ -194,8 +203,9 @@ func (cfg *config) areClearedTogether(found []inspectionResult) bool {
 	return true
 }
 
-// searchLocks scans a server, and returns an error if it may have a lock, or cannot be scanned. Under a prefix, any key that could be a
-// lock's counts. bare says that there is no prefix: the names are then shared with all other data, so only keys with a lock's value count.
+// searchLocks scans a server, and returns an error if it may have a lock, or cannot be scanned.
+// Under a prefix, any key that could be a lock's counts. bare says that there is no prefix: the
+// names are then shared with all other data, so only keys with a lock's value count.
 func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keyspace, bare bool) error {
 	for cursor := uint64(0); ; {
 		keys, next, err := client.Scan(ctx, cursor, space.Pattern("*"), 1000).Result()
@@ -215,7 +225,8 @@ func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keysp
 	}
 }
 
-// filterOurLocks returns the keys whose values are those of this library's locks. Keys of other types than strings are none.
+// filterOurLocks returns the keys whose values are those of this library's locks. Keys of other
+// types than strings are none.
 func filterOurLocks(ctx context.Context, client *redis.Client, keys []string) (locks []string, _ error) {
 	pipe := client.Pipeline()
 	for _, key := range keys {
@@ -234,8 +245,9 @@ func filterOurLocks(ctx context.Context, client *redis.Client, keys []string) (l
 	return locks, nil
 }
 
-// markDirectly runs a compare-and-set of the marker through a plain client, and returns the state that it has written. If only the roster
-// has changed meanwhile, as a waiting pool may do, it tries again. If the marker has, it returns an error.
+// markDirectly runs a compare-and-set of the marker through a plain client, and returns the state
+// that it has written. If only the roster has changed meanwhile, as a waiting pool may do, it tries
+// again. If the marker has, it returns an error.
 func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
 	if err := client.ScriptLoad(ctx, protocol.MarkScript().Source).Err(); err != nil {
 		return protocol.State{}, err
@@ -255,8 +267,9 @@ func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark)
 	return protocol.State{}, reason.Text("a client has just begun to use it")
 }
 
-// sendInTurn sends commands one by one until one fails. The error stays with that command. A missing value is no failure, and neither is a
-// refusal of the slot, which the later commands explain.
+// sendInTurn sends commands one by one until one fails. The error stays with that command. A
+// missing value is no failure, and neither is a refusal of the slot, which the later commands
+// explain.
 func sendInTurn(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
 	for _, cmd := range cmds {
 		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) && slotError(err) == nil {

@@ -10,15 +10,18 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// An inspection is one pipeline that reads a server's INFO and its marker, the stored value that says whether it votes. It shows which run
-// the server is in (its process since its last promotion), and whether it is a kind of server that may vote. This file makes the commands
-// and interprets the replies. It keeps no state; inspection_steps.go stores the result.
+// An inspection is one pipeline that reads a server's INFO and its marker, the stored value that
+// says whether it votes. It shows which run the server is in (its process since its last
+// promotion), and whether it is a kind of server that may vote. This file makes the commands and
+// interprets the replies. It keeps no state; inspection_steps.go stores the result.
 //
-// Rule 2 (docs/safety.md): a replica has only a delayed copy of the locks, and a server that evicts keys can drop one while its marker
-// stays. Either could tell a second client that a held lock is free, and no restart delay would help. So such a server has a fault, which
-// keeps it from voting whatever its marker says. Package serverinfo has the list of faults.
+// Rule 2 (docs/safety.md): a replica has only a delayed copy of the locks, and a server that evicts
+// keys can drop one while its marker stays. Either could tell a second client that a held lock is
+// free, and no restart delay would help. So such a server has a fault, which keeps it from voting
+// whatever its marker says. Package serverinfo has the list of faults.
 
-// Miniredis is the fault of a miniredis that a test has not prepared. No restart delay would end it.
+// Miniredis is the fault of a miniredis that a test has not prepared. No restart delay would end
+// it.
 const Miniredis = serverinfo.Miniredis
 
 // alreadyKnown is what a pool has learnt about a node, and need not ask again.
@@ -27,7 +30,8 @@ type alreadyKnown struct {
 	guardOn bool // its clients have a restart guard
 }
 
-// inspectionCommands returns the commands that inspect node i. INFO is always the first, and for a slot CLUSTER NODES is the last.
+// inspectionCommands returns the commands that inspect node i. INFO is always the first, and for a
+// slot CLUSTER NODES is the last.
 func (cfg *config) inspectionCommands(i int, k alreadyKnown) []redis.Cmder {
 	ctx, state := context.Background(), cfg.KeysOf(i).State()
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "info")}
@@ -36,14 +40,17 @@ func (cfg *config) inspectionCommands(i int, k alreadyKnown) []redis.Cmder {
 		// Without a guard, only the lock script looks at the marker.
 		cmds = append(cmds, protocol.ReadState(state)...)
 	case !k.runID:
-		// It may be miniredis, which panics if it is closed under a bare INFO, and merely refuses a section.
+		// It may be miniredis, which panics if it is closed under a bare INFO, and merely refuses a
+		// section.
 		cmds[0] = redis.NewStringCmd(ctx, "info", "all")
 	}
-	// A pool that names no guard has to know whether best-effort clients use the server, see settings_unguarded.go.
+	// A pool that names no guard has to know whether best-effort clients use the server, see
+	// settings_unguarded.go.
 	if cfg.GuardAssumed && !k.guardOn {
 		cmds = append(cmds, protocol.ReadGuardUse(state)...)
 	}
-	// This comes after the marker, so that it shows any migration that was going on when we saw a nonce: its delay must not begin during one.
+	// This comes after the marker, so that it shows any migration that was going on when we saw a
+	// nonce: its delay must not begin during one.
 	if cfg.Slot(i).InCluster() {
 		cmds = append(cmds, redis.NewStringCmd(ctx, "cluster", "nodes"))
 	}
@@ -72,7 +79,8 @@ const (
 	readAll                       // the marker was read, too
 )
 
-// parseInspection interprets node i's replies to inspectionCommands. If there are several faults, the result has the most basic one.
+// parseInspection interprets node i's replies to inspectionCommands. If there are several faults,
+// the result has the most basic one.
 func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionResult {
 	// 1. INFO.
 	slot := cfg.Slot(i)
@@ -98,7 +106,8 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 		return got
 	}
 
-	// 3. The marker, the slot, and whether the replicas have been silent for so long that one may have taken over.
+	// 3. The marker, the slot, and whether the replicas have been silent for so long that one may
+	// have taken over.
 	stored, err := protocol.ParseState(inspection[1:])
 	if slot.InCluster() {
 		got = readSlot(got, slot, inspection[len(inspection)-1].(*redis.StringCmd), err)
@@ -110,8 +119,9 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	return got.withState(stored, err)
 }
 
-// withState adds the result of protocol.ParseState: the stored marker, or the fault that it cannot be read. The marker may also correct the
-// server's run, because INFO forgets an old promotion (serverinfo.Server.KeepRun).
+// withState adds the result of protocol.ParseState: the stored marker, or the fault that it cannot
+// be read. The marker may also correct the server's run, because INFO forgets an old promotion
+// (serverinfo.Server.KeepRun).
 func (got inspectionResult) withState(stored protocol.State, err error) inspectionResult {
 	if err != nil {
 		got.fault = cmp.Or(got.fault, refusalError("the library's state cannot be read", err))
@@ -121,8 +131,9 @@ func (got inspectionResult) withState(stored protocol.State, err error) inspecti
 	return got
 }
 
-// refusalError returns the fault of a server that has answered one of the voters' commands with err. A well-known error is replaced by its
-// explanation. Any other is quoted after what, which says what could not be done.
+// refusalError returns the fault of a server that has answered one of the voters' commands with
+// err. A well-known error is replaced by its explanation. Any other is quoted after what, which
+// says what could not be done.
 func refusalError(what string, err error) error {
 	said := reason.ServerText(err.Error())
 	if explained, ok := reason.Explain(said).(reason.Explained); ok {
@@ -131,8 +142,8 @@ func refusalError(what string, err error) error {
 	return reason.Text(what + ": " + said.Error())
 }
 
-// adviceFor returns what an operator should change on a server to make its failovers safe. A pool without a guard promises nothing about
-// failovers, and so has no advice.
+// adviceFor returns what an operator should change on a server to make its failovers safe. A pool
+// without a guard promises nothing about failovers, and so has no advice.
 func (cfg *config) adviceFor(s serverinfo.Server) []error {
 	if cfg.Guard == 0 {
 		return nil

@@ -6,12 +6,14 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// An inspection reads a server's INFO and its marker. Requests notice a lost marker by themselves, so a node that votes needs few
-// inspections. One without a vote needs more, to see when the cause is gone.
+// An inspection reads a server's INFO and its marker. Requests notice a lost marker by themselves,
+// so a node that votes needs few inspections. One without a vote needs more, to see when the cause
+// is gone.
 
 const (
 	longInterval = 10 * time.Second // between inspections of a node that votes
-	// shortInterval is the time between inspections of a node that does not vote: another client may give it its vote.
+	// shortInterval is the time between inspections of a node that does not vote: another client
+	// may give it its vote.
 	shortInterval = time.Second
 	// minPause is the least time between two inspections or two attempts to write the marker.
 	minPause = 2 * time.Millisecond
@@ -35,8 +37,9 @@ func (s *inspectionSchedule) inspectBy(at clock.Mono) { s.due = min(s.due, at) }
 // inspectSoon asks for an inspection as early as next allows.
 func (s *inspectionSchedule) inspectSoon() { s.due = 0 }
 
-// next returns when to inspect a server that has this fault, or none. There is always a pause after the last inspection, so that no reply
-// can make us ask without end. It is longer for a server with a fault, unless a pool without a guard expects that to pass at any moment.
+// next returns when to inspect a server that has this fault, or none. There is always a pause after
+// the last inspection, so that no reply can make us ask without end. It is longer for a server with
+// a fault, unless a pool without a guard expects that to pass at any moment.
 func (s *inspectionSchedule) next(cfg *config, fault error) clock.Mono {
 	switch {
 	case fault == nil:

@@ -7,22 +7,25 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// These steps of a Voter hand the result of an inspection (a reading of the server's INFO and marker, see inspection.go) to the parts that
-// need it. They send nothing, and leave the conclusion to Voter.decide. A run is a server's process since its last promotion.
+// These steps of a Voter hand the result of an inspection (a reading of the server's INFO and
+// marker, see inspection.go) to the parts that need it. They send nothing, and leave the conclusion
+// to Voter.decide. A run is a server's process since its last promotion.
 
-// takeInspection stores what the replies to an inspection show, and schedules the next one. asked is when the commands left.
+// takeInspection stores what the replies to an inspection show, and schedules the next one. asked
+// is when the commands left.
 func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 	got := v.cfg.parseInspection(v.node, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
 
-	// 1. Plan for a node that votes; decide brings the next inspection forward if this one does not. Without a guard, it is enough to
-	// count the replicas, one of which may be taking over.
+	// 1. Plan for a node that votes; decide brings the next inspection forward if this one does
+	// not. Without a guard, it is enough to count the replicas, one of which may be taking over.
 	if v.schedule.inspectAt(v.cfg.Clock.Mono().Add(longInterval)); v.cfg.Guard == 0 {
 		v.promotion.note(v.server, got.server, asked.Mono)
 		v.schedule.inspectAt(clock.Never)
 	}
 
-	// 2. The server. INFO forgets an old promotion, so if the marker could not be read, the last known one has to tell.
+	// 2. The server. INFO forgets an old promotion, so if the marker could not be read, the last
+	// known one has to tell.
 	if got.extent == readServer {
 		got.server = got.server.KeepRun(v.marker.stored.Marker)
 	}
@@ -30,7 +33,8 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 		v.setServer(got.server)
 	}
 
-	// 3. Its cluster. A slot is inspected more often, because a migration does not change the marker.
+	// 3. Its cluster. A slot is inspected more often, because a migration does not change the
+	// marker.
 	if got.cluster.id != "" {
 		now := v.cfg.Clock.Mono()
 		if v.slot.inspected(got) {
@@ -42,7 +46,8 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 		}
 	}
 
-	// 4. Its roster and its marker. A migration invalidates even a nonce that has only just been seen (rule 5).
+	// 4. Its roster and its marker. A migration invalidates even a nonce that has only just been
+	// seen (rule 5).
 	if got.extent == readAll {
 		v.seat.setReading(got.stored, v.server, asked)
 		v.setMarker(got.stored)
@@ -52,8 +57,9 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 	}
 }
 
-// setServer stores which server an inspection has shown. If that is in another run than before, the parts drop what they knew of the
-// previous run: its roster, its replicas' confirmation, and what was held against its marker and its clock.
+// setServer stores which server an inspection has shown. If that is in another run than before, the
+// parts drop what they knew of the previous run: its roster, its replicas' confirmation, and what
+// was held against its marker and its clock.
 func (v *Voter) setServer(s serverinfo.Server) {
 	newRun := s.Run != v.server.Run
 	v.server = s
@@ -72,20 +78,23 @@ func (v *Voter) setServer(s serverinfo.Server) {
 	})
 }
 
-// setMarker stores the marker that the server has shown, in an inspection or in the reply to a write, and passes it on to the parts that
-// judge it.
+// setMarker stores the marker that the server has shown, in an inspection or in the reply to a
+// write, and passes it on to the parts that judge it.
 func (v *Voter) setMarker(s protocol.State) {
-	// A marker's restart delay is measured from when we see it first. That includes a first inspection that finds none.
+	// A marker's restart delay is measured from when we see it first. That includes a first
+	// inspection that finds none.
 	if s.Marker != v.marker.stored.Marker || v.delays.firstSeen(forMarker) == 0 && s.Marker == "" {
 		v.delays.start(forMarker)
-		// An invalidated marker has to be followed by a new nonce. If this is one, whoever wrote it, that is done.
+		// An invalidated marker has to be followed by a new nonce. If this is one, whoever wrote
+		// it, that is done.
 		v.gate.update(v.node, func(n *nodeEntry) { n.markerInvalid = n.markerInvalid && s.Marker.IsVote() })
 	}
 	v.delays.watch(forMarker, v.cfg.nonceWatch(s.Marker, v.server))
 	v.marker.stored = s
 	stage := v.marker.stage()
 
-	// How many other masters of a cluster must have named the server depends on whether its delay has yet to begin (rules 6 and 7).
+	// How many other masters of a cluster must have named the server depends on whether its delay
+	// has yet to begin (rules 6 and 7).
 	if why := v.slot.check(stage); why != nil {
 		v.pauseSlot(why)
 	}
@@ -94,8 +103,9 @@ func (v *Voter) setMarker(s protocol.State) {
 	v.settings.setAuthor(v.node, v.cfg.authorOf(s, v.server, v.delays.began(forMarker)))
 }
 
-// markUnfit takes the vote of a server that has refused a command which its vote needs, until the next inspection. what says what could not be
-// done. That inspection takes a new connection, because a replaced master refuses writes, too, and the name may lead to its successor by now.
+// markUnfit takes the vote of a server that has refused a command which its vote needs, until the
+// next inspection. what says what could not be done. That inspection takes a new connection,
+// because a replaced master refuses writes, too, and the name may lead to its successor by now.
 func (v *Voter) markUnfit(what string, err error) {
 	v.fault, v.redial = refusalError(what, err), true
 	v.schedule.inspectAt(v.cfg.Clock.Mono().Add(shortInterval))

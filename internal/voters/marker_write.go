@@ -20,13 +20,15 @@ type markReply struct {
 	turnedGuardOn bool           // this write has shut out best-effort clients that used the server
 }
 
-// sendMark sends a compare-and-set of the marker or the roster. ok is false if the connection broke.
-// Unless the server has refused, the caller gives the reply's roster to the seatKeeper at once.
+// sendMark sends a compare-and-set of the marker or the roster. ok is false if the connection
+// broke. Unless the server has refused, the caller gives the reply's roster to the seatKeeper at
+// once.
 func sendMark(c Conn, cfg *config, m protocol.Mark) (_ markReply, ok bool) {
 	load := protocol.MarkScript().Load()
 	cmds, asked := m.Commands(), cfg.Now()
 	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
-	// This write would shut best-effort clients out. Ask whether any have used the server, so that the operator can be told.
+	// This write would shut best-effort clients out. Ask whether any have used the server, so that
+	// the operator can be told.
 	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {
 		first = append(first, lastUse)
 	}

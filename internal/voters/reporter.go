@@ -1,6 +1,7 @@
 package voters
 
-// A Voter decides anew after every inspection, up to several times a second. The operator should hear only of changes.
+// A Voter decides anew after every inspection, up to several times a second. The operator should
+// hear only of changes.
 
 // reporter tells the operator about one node, and does not repeat itself.
 type reporter struct {
@@ -11,7 +12,8 @@ type reporter struct {
 	advised   map[string]bool // the advice that has been given, by its text
 }
 
-// voteLost reports the event that describe returns, unless the operator knows that the node has no vote.
+// voteLost reports the event that describe returns, unless the operator knows that the node has no
+// vote.
 func (r *reporter) voteLost(describe func() (EventKind, error)) {
 	if !r.knowsLoss {
 		r.knowsLoss = true
@@ -20,7 +22,8 @@ func (r *reporter) voteLost(describe func() (EventKind, error)) {
 	}
 }
 
-// voting reports on a node that has its vote. refusal is why it grants no lock all the same, or nil.
+// voting reports on a node that has its vote. refusal is why it grants no lock all the same, or
+// nil.
 func (r *reporter) voting(refusal error) {
 	if refusal == nil {
 		r.voteBack()

@@ -9,7 +9,8 @@ import (
 // This file has a seatKeeper's writes to its server's roster: what is written, when, and how often.
 // seat.go has the argument.
 
-// maxRosterWrites bounds the writes to one node's roster in each shortInterval, whatever other clients do.
+// maxRosterWrites bounds the writes to one node's roster in each shortInterval, whatever other
+// clients do.
 const maxRosterWrites = 16
 
 // writeWindow counts the recent writes to a roster, for maxRosterWrites.
@@ -18,11 +19,13 @@ type writeWindow struct {
 	since clock.Mono
 }
 
-// writeRoster writes what the server's roster lacks: the latest records, or its own claim. The write leaves the marker as it is, but fails
-// if the marker or the roster differs from found, our last reading. ok is false if the connection
-// broke. refusal is nil unless the server has refused the write and is therefore unfit (noteWrite).
+// writeRoster writes what the server's roster lacks: the latest records, or its own claim. The
+// write leaves the marker as it is, but fails if the marker or the roster differs from found, our
+// last reading. ok is false if the connection broke. refusal is nil unless the server has refused
+// the write and is therefore unfit (noteWrite).
 func (s *seatKeeper) writeRoster(c Conn, found protocol.State, server serverinfo.Server) (ok bool, refusal error) {
-	// A marker of redlock init does not show that the server is ours, and a pool that may not replace it must change nothing else either.
+	// A marker of redlock init does not show that the server is ours, and a pool that may not
+	// replace it must change nothing else either.
 	if !s.mayWrite(found.Marker, server.Run) || found.Marker.IsByInit() && s.settings.permission(s.node).forbidsWrites() {
 		return true, nil
 	}
@@ -51,19 +54,22 @@ func (s *seatKeeper) writeRoster(c Conn, found protocol.State, server serverinfo
 	return true, nil
 }
 
-// mayWrite returns whether a server with this marker, in this run, is ready for a roster. It is once it has our marker for that run, which
-// shows that it does not belong to other clients. A marker of redlock init is about to become a vote, and a write would delay that: it is
-// worth it only if some node needs a claim.
+// mayWrite returns whether a server with this marker, in this run, is ready for a roster. It is
+// once it has our marker for that run, which shows that it does not belong to other clients. A
+// marker of redlock init is about to become a vote, and a write would delay that: it is worth it
+// only if some node needs a claim.
 func (s *seatKeeper) mayWrite(m protocol.Marker, run protocol.Run) bool {
 	return m.Run() == run && (m.Settings() == s.cfg.settingsText || m.IsByInit() && s.roster.HasClaimant())
 }
 
-// nextWrite returns the compare-and-set that gives the server's roster what it lacks; the zero value if there is nothing to write.
+// nextWrite returns the compare-and-set that gives the server's roster what it lacks; the zero
+// value if there is nothing to write.
 func (s *seatKeeper) nextWrite() protocol.Swap {
 	return s.roster.NextWrite(s.node, s.table.presence(), s.cfg.Clock.Wall())
 }
 
-// countWrite counts a write against maxRosterWrites. If it is one too many, ok is false, and the next may be tried at retryAt.
+// countWrite counts a write against maxRosterWrites. If it is one too many, ok is false, and the
+// next may be tried at retryAt.
 func (s *seatKeeper) countWrite(now clock.Mono) (retryAt clock.Mono, ok bool) {
 	if now >= s.writes.since.Add(shortInterval) {
 		s.writes.count, s.writes.since = 0, now
@@ -72,8 +78,9 @@ func (s *seatKeeper) countWrite(now clock.Mono) (retryAt clock.Mono, ok bool) {
 	return s.writes.since.Add(shortInterval), s.writes.count <= maxRosterWrites
 }
 
-// noteWrite notes whether the server has refused a write to its roster, and returns whether it is still fit to vote. After a refusal, a
-// server that has its seat keeps it, and gets no more writes for a while. Any other is unfit, as it cannot claim one.
+// noteWrite notes whether the server has refused a write to its roster, and returns whether it is
+// still fit to vote. After a refusal, a server that has its seat keeps it, and gets no more writes
+// for a while. Any other is unfit, as it cannot claim one.
 func (s *seatKeeper) noteWrite(refused bool) (fit bool) {
 	if s.roster.SetRefusesWrites(s.node, refused); !refused {
 		return true
@@ -86,8 +93,8 @@ func (s *seatKeeper) noteWrite(refused bool) (fit bool) {
 	return true
 }
 
-// writeWithVote returns the change of the roster that has to be stored together with a vote. ok is false if the server has no right to its
-// seat, and so must not get the vote.
+// writeWithVote returns the change of the roster that has to be stored together with a vote. ok is
+// false if the server has no right to its seat, and so must not get the vote.
 func (s *seatKeeper) writeWithVote() (_ protocol.Swap, ok bool) {
 	if s.roster == nil {
 		return protocol.Swap{}, true

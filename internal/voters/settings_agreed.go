@@ -7,11 +7,13 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Each server's marker names the settings of its clients: the node count, the quorum, the guard and F. An operator's command reads them from
-// there, so that it can join a keyspace without being told.
+// Each server's marker names the settings of its clients: the node count, the quorum, the guard and
+// F. An operator's command reads them from there, so that it can join a keyspace without being
+// told.
 
-// AgreedSettings returns the settings that most nodes vote under or, where none votes, wait under. A tie goes to the settings that sort
-// first. ok is false if no marker has any. The arguments are those of InitSlots.
+// AgreedSettings returns the settings that most nodes vote under or, where none votes, wait under.
+// A tie goes to the settings that sort first. ok is false if no marker has any. The arguments are
+// those of InitSlots.
 func AgreedSettings(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) (most protocol.Agreement, ok bool) {
 	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix)})
 	weight, voting := map[protocol.Agreement]int{}, map[protocol.Agreement]int{}

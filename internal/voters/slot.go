@@ -14,28 +14,36 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// A node may be a hash slot of a Redis Cluster. Its server is the slot's master, so a slot that moves is in a new run, and gets a restart
-// delay like any other. But a cluster can also lose keys within a run, and have two masters for a slot. A pool therefore takes a census: it
-// asks the masters who owns the slot (package cluster). Those that name another master are its witnesses. With n masters:
+// A node may be a hash slot of a Redis Cluster. Its server is the slot's master, so a slot that
+// moves is in a new run, and gets a restart delay like any other. But a cluster can also lose keys
+// within a run, and have two masters for a slot. A pool therefore takes a census: it asks the
+// masters who owns the slot (package cluster). Those that name another master are its witnesses.
+// With n masters:
 //
-// Rule 5 (docs/safety.md): a migration that is abandoned may leave the slot without some of its locks, but with its marker. So a slot that
-// migrates has no vote, and its marker is invalidated. The restart delay begins when the slot is stable.
+// Rule 5 (docs/safety.md): a migration that is abandoned may leave the slot without some of its
+// locks, but with its marker. So a slot that migrates has no vote, and its marker is invalidated.
+// The restart delay begins when the slot is stable.
 //
-// Rule 6: a replaced master that is frozen or cut off goes on serving its slots. So a master counts only for F after a census in which n/2
-// other masters have named it. With two or more masters that takes the place of min-replicas-to-write. cluster-node-timeout is no such
-// bound, nor is pong-recv: a pong may have waited in a socket while the master was frozen.
+// Rule 6: a replaced master that is frozen or cut off goes on serving its slots. So a master counts
+// only for F after a census in which n/2 other masters have named it. With two or more masters that
+// takes the place of min-replicas-to-write. cluster-node-timeout is no such bound, nor is
+// pong-recv: a pong may have waited in a socket while the master was frozen.
 //
-// Rule 7: a new master begins its restart delay, and bridges locks, only once (n+1)/2 other masters have named it. Then too few are left to
-// give the old one its n/2. That relies on witnesses that stay, so we assume that a replaced master is stopped, or hears of its successor,
-// before another shard fails over (assumption 8). To guess at a breach from the servers that are silent in CLUSTER NODES would stop locks
-// after ordinary crashes, which look the same.
+// Rule 7: a new master begins its restart delay, and bridges locks, only once (n+1)/2 other masters
+// have named it. Then too few are left to give the old one its n/2. That relies on witnesses that
+// stay, so we assume that a replaced master is stopped, or hears of its successor, before another
+// shard fails over (assumption 8). To guess at a breach from the servers that are silent in CLUSTER
+// NODES would stop locks after ordinary crashes, which look the same.
 //
-// A further slot gets its vote only once some slot votes under our settings, see settingsCheck.requireFirstSlotLocked.
+// A further slot gets its vote only once some slot votes under our settings, see
+// settingsCheck.requireFirstSlotLocked.
 //
-// integration/model/cluster*.go finds two owners if that condition is left out, or any one of the three rules above.
+// integration/model/cluster*.go finds two owners if that condition is left out, or any one of the
+// three rules above.
 //
-// A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that invalidates the
-// marker, see failback.go. To make the epoch part of the run would be safe without such a client, but each resharding would cost all votes.
+// A replaced master can also win its slot back, by raising its epoch before it hears of its
+// successor. A client that sees that invalidates the marker, see failback.go. To make the epoch
+// part of the run would be safe without such a client, but each resharding would cost all votes.
 //
 // Without a restart guard none of this applies: the node only follows the slot's master.
 //
@@ -56,8 +64,9 @@ type clusterInfo struct {
 	migrating bool     // the slot is being migrated
 }
 
-// readSlot adds to an inspection's result what the reply to CLUSTER NODES shows: whether the server still owns the slot, and whether the
-// slot is migrating. refusal is why the marker could not be read, or nil; it may tell that the server does not serve the slot.
+// readSlot adds to an inspection's result what the reply to CLUSTER NODES shows: whether the server
+// still owns the slot, and whether the slot is migrating. refusal is why the marker could not be
+// read, or nil; it may tell that the server does not serve the slot.
 func readSlot(got inspectionResult, slot protocol.Slot, nodes *redis.StringCmd, refusal error) inspectionResult {
 	seen, err := cluster.ParseView(nodes.Val())
 	if nodes.Err() != nil {
@@ -76,7 +85,8 @@ func readSlot(got inspectionResult, slot protocol.Slot, nodes *redis.StringCmd, 
 
 	switch owner, _ := seen.Owner(slot.Number); {
 	case got.server.Demoted, got.fault == nil && owner.ID != seen.Self:
-		// To have become a replica is no lasting fault in a cluster: the slot has a new master, to which the node redials.
+		// To have become a replica is no lasting fault in a cluster: the slot has a new master, to
+		// which the node redials.
 		got.fault, got.slotFault, got.cluster.migrating = nil, reasonSlotMoved, false
 	case got.cluster.migrating:
 		got.slotFault = reasonMigrating
@@ -87,8 +97,9 @@ func readSlot(got inspectionResult, slot protocol.Slot, nodes *redis.StringCmd, 
 	return got
 }
 
-// ignoreMigration takes back what readSlot has held against a migrating slot. It is for a pool without a guard, which goes on using the
-// slot: the server itself refuses the requests for which it lacks a key.
+// ignoreMigration takes back what readSlot has held against a migrating slot. It is for a pool
+// without a guard, which goes on using the slot: the server itself refuses the requests for which
+// it lacks a key.
 func (got inspectionResult) ignoreMigration() inspectionResult {
 	if got.cluster.migrating = false; got.fault == reasonMigrating {
 		got.fault, got.slotFault = nil, nil
@@ -96,7 +107,8 @@ func (got inspectionResult) ignoreMigration() inspectionResult {
 	return got
 }
 
-// slotError translates an error by which a cluster's server refuses a slot's keys for now. It returns nil for any other error.
+// slotError translates an error by which a cluster's server refuses a slot's keys for now. It
+// returns nil for any other error.
 func slotError(err error) error {
 	if err == nil {
 		return nil
@@ -112,8 +124,8 @@ func slotError(err error) error {
 	return nil
 }
 
-// witnesses returns, for each other master that has named this server in the census at, when it was asked. Only those count that the server
-// itself knows as masters: another may be a replaced one.
+// witnesses returns, for each other master that has named this server in the census at, when it was
+// asked. Only those count that the server itself knows as masters: another may be a replaced one.
 func (ci clusterInfo) witnesses(at cluster.Location) (asked []clock.Instant) {
 	for id, when := range at.Witnesses {
 		if at.ID == ci.id && slices.Contains(ci.masters, id) {
@@ -123,20 +135,24 @@ func (ci clusterInfo) witnesses(at cluster.Location) (asked []clock.Instant) {
 	return asked
 }
 
-// witnessesToCount returns how many other masters must have named a master within F for its answers to count (rule 6).
+// witnessesToCount returns how many other masters must have named a master within F for its answers
+// to count (rule 6).
 func (ci clusterInfo) witnessesToCount() int { return len(ci.masters) / 2 }
 
-// witnessesToBeginDelay returns how many other masters must have named a new master before its restart delay begins (rule 7).
+// witnessesToBeginDelay returns how many other masters must have named a new master before its
+// restart delay begins (rule 7).
 func (ci clusterInfo) witnessesToBeginDelay() int { return (len(ci.masters) + 1) / 2 }
 
-// needsWitnesses returns whether other masters are our evidence that this one has not been replaced. They are not if it is the only master,
-// or if the pool has no guard or expects no failovers.
+// needsWitnesses returns whether other masters are our evidence that this one has not been
+// replaced. They are not if it is the only master, or if the pool has no guard or expects no
+// failovers.
 func (cfg *config) needsWitnesses(ci clusterInfo) bool {
 	return cfg.Guard > 0 && cfg.Failover > 0 && len(ci.masters) > 1
 }
 
-// tooFewWitnesses returns an error if have witnesses are too few for a master whose marker is at this stage. One that still has a restart
-// delay to sit out needs those of rule 7, and any other those of rule 6.
+// tooFewWitnesses returns an error if have witnesses are too few for a master whose marker is at
+// this stage. One that still has a restart delay to sit out needs those of rule 7, and any other
+// those of rule 6.
 func (cfg *config) tooFewWitnesses(ci clusterInfo, have int, stage markerStage) error {
 	need := ci.witnessesToCount()
 	if stage < cleared {
@@ -161,8 +177,9 @@ func (cfg *config) tooFewWitnessesIn(got inspectionResult, at cluster.Location, 
 	return cfg.tooFewWitnesses(got.cluster, len(recent), cfg.stageOf(got.stored.Marker, got.server.Run))
 }
 
-// sharedMasterAdvice returns what to do if an earlier node's slot is on the same master as node i's; nil if none is. Both slots vote, but
-// one failure costs both. process returns a node's run_id with its slot's tag, or "" for a node that is to be left out.
+// sharedMasterAdvice returns what to do if an earlier node's slot is on the same master as node
+// i's; nil if none is. Both slots vote, but one failure costs both. process returns a node's run_id
+// with its slot's tag, or "" for a node that is to be left out.
 func (cfg *config) sharedMasterAdvice(i int, process func(i int) string) error {
 	master := func(j int) string { return strings.TrimSuffix(process(j), cfg.Slot(j).Tag) }
 	for j := range cfg.Slot(i).Index {
@@ -174,7 +191,8 @@ func (cfg *config) sharedMasterAdvice(i int, process func(i int) string) error {
 	return nil
 }
 
-// sharedMasterAdvice is config.sharedMasterAdvice among the nodes that vote. For a node that is no slot, or the first one, it takes no mutex.
+// sharedMasterAdvice is config.sharedMasterAdvice among the nodes that vote. For a node that is no
+// slot, or the first one, it takes no mutex.
 func (t *nodeTable) sharedMasterAdvice(i int) error {
 	if t.cfg.Slot(i).Index == 0 {
 		return nil

@@ -10,9 +10,11 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Each node has a goroutine of its own, but most decisions depend on all nodes: whether a quorum votes, or whether all have answered. So
-// each node's Voter publishes its state in a table, which the other nodes and the pool read. There are no messages between nodes. A change
-// that may concern the others raises the table's version and wakes them, and each then takes a step (Voter.Step) to look at it.
+// Each node has a goroutine of its own, but most decisions depend on all nodes: whether a quorum
+// votes, or whether all have answered. So each node's Voter publishes its state in a table, which
+// the other nodes and the pool read. There are no messages between nodes. A change that may concern
+// the others raises the table's version and wakes them, and each then takes a step (Voter.Step) to
+// look at it.
 
 // nodeTable has the state of each node, as its Voter last published it by Gate.update.
 type nodeTable struct {
@@ -27,22 +29,26 @@ type nodeTable struct {
 type nodeEntry struct {
 	state   voteState
 	votesAt clock.Mono // if waiting: when it may vote, at the earliest
-	// why is, if unfit, the reason. If waiting, it is what the node waits for, unless that is only its restart delay or fence counters.
+	// why is, if unfit, the reason. If waiting, it is what the node waits for, unless that is only
+	// its restart delay or fence counters.
 	why error
 
-	// reconnecting says that state may be about to change, so that nothing should be concluded from it. The node is being connected, or its
-	// replicas have yet to acknowledge a probe, for which they have until acksDue.
+	// reconnecting says that state may be about to change, so that nothing should be concluded from
+	// it. The node is being connected, or its replicas have yet to acknowledge a probe, for which
+	// they have until acksDue.
 	reconnecting bool
 	acksDue      clock.Mono
 
 	run     protocol.Run // of the server that its connection leads to
 	process string       // the same server's run_id, and for a slot its tag; "" if unknown
 
-	// markerInvalid says that the server may have lost keys within its run, which its marker does not show: by a wrong clock, a fail-back or
-	// a migration. Its Voter has to replace the marker by a new nonce, which takes the vote away for all clients.
+	// markerInvalid says that the server may have lost keys within its run, which its marker does
+	// not show: by a wrong clock, a fail-back or a migration. Its Voter has to replace the marker
+	// by a new nonce, which takes the vote away for all clients.
 	markerInvalid bool
 
-	// refusal is why the server has refused its last trial lock; nil if it has not. It decides no vote.
+	// refusal is why the server has refused its last trial lock; nil if it has not. It decides no
+	// vote.
 	refusal error
 
 	step   stepProgress
@@ -60,11 +66,13 @@ type noticeFacts struct {
 	isNew     bool // it is waiting because it had no marker at all
 	prolonged bool // its restart delay has begun anew, because our clock was wrong
 	hasVoted  bool // for this pool, at some time
-	// announced says that the operator was told that the keyspace is new, and the node has not voted since.
+	// announced says that the operator was told that the keyspace is new, and the node has not
+	// voted since.
 	announced bool
 }
 
-// invalidateMarker makes the node begin a new restart delay, unless another client replaces the marker by a nonce first.
+// invalidateMarker makes the node begin a new restart delay, unless another client replaces the
+// marker by a nonce first.
 func (n *nodeEntry) invalidateMarker() { n.markerInvalid = true }
 
 // voteState says whether a node votes.
@@ -73,7 +81,8 @@ type voteState uint8
 const (
 	unseen voteState = iota // not connected yet
 	away                    // does not answer
-	// unfit means that the node must not vote, however long it waits: a replica, a migrating slot, other settings, ...
+	// unfit means that the node must not vote, however long it waits: a replica, a migrating slot,
+	// other settings, ...
 	unfit
 	waiting // may have forgotten a lock, and will vote after its restart delay
 	voting  // has its vote, though this pool may exclude it for its clock
@@ -96,7 +105,8 @@ func (t *nodeTable) expectConnection(i int) {
 	t.nodes[i].reconnecting = true
 }
 
-// expectReconnect marks the chosen ones among the nodes that vote or are away as reconnecting, and returns whether there were any.
+// expectReconnect marks the chosen ones among the nodes that vote or are away as reconnecting, and
+// returns whether there were any.
 func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,8 +118,9 @@ func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	return some
 }
 
-// expectsVote returns whether some node's restart delay has an end that is still to come, or has only just passed. An idle pool stays
-// connected for that, because only a client can give the node its vote.
+// expectsVote returns whether some node's restart delay has an end that is still to come, or has
+// only just passed. An idle pool stays connected for that, because only a client can give the node
+// its vote.
 func (t *nodeTable) expectsVote() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +133,8 @@ func (t *nodeTable) expectsVote() bool {
 	return false
 }
 
-// hasRefusal returns whether some server refuses locks. An idle pool stays connected, to report the end.
+// hasRefusal returns whether some server refuses locks. An idle pool stays connected, to report the
+// end.
 func (t *nodeTable) hasRefusal() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,7 +168,8 @@ func (t *nodeTable) isMarkerInvalid(i int) bool {
 	return t.nodes[i].markerInvalid
 }
 
-// votesIn returns how long node i still has to wait, rounded up and never 0; or 0 if it is not waiting.
+// votesIn returns how long node i still has to wait, rounded up and never 0; or 0 if it is not
+// waiting.
 func (t *nodeTable) votesIn(i int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -178,8 +191,9 @@ func (t *nodeTable) hasUnseen() bool {
 	return false
 }
 
-// countLocked counts the nodes that vote, those that have to wait for their vote, and those whose state is open: it will be known in a
-// moment, because they are being connected or their restart delay has just ended. Nodes that are away or unfit are in none of the counts.
+// countLocked counts the nodes that vote, those that have to wait for their vote, and those whose
+// state is open: it will be known in a moment, because they are being connected or their restart
+// delay has just ended. Nodes that are away or unfit are in none of the counts.
 func (t *nodeTable) countLocked() (vote, wait, open int) {
 	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {

@@ -10,12 +10,14 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// This file has the life cycle of one node's vote. The node's goroutine tells its Voter of each connection, and calls Step whenever NextStep
-// says so. A step inspects the server if that is due (it reads INFO and the marker, the stored value that says whether the server votes),
-// gathers the other evidence, and ends in decide. The outcome goes into the pool's table, and into the marker that requests ask for.
+// This file has the life cycle of one node's vote. The node's goroutine tells its Voter of each
+// connection, and calls Step whenever NextStep says so. A step inspects the server if that is due
+// (it reads INFO and the marker, the stored value that says whether the server votes), gathers the
+// other evidence, and ends in decide. The outcome goes into the pool's table, and into the marker
+// that requests ask for.
 
-// Voter brings one node to its vote: it sends the commands, gives the replies to its parts, and publishes what they conclude. It belongs to
-// the node's goroutine.
+// Voter brings one node to its vote: it sends the commands, gives the replies to its parts, and
+// publishes what they conclude. It belongs to the node's goroutine.
 type Voter struct {
 	cfg      *config
 	node     int    // its index in the pool
@@ -41,10 +43,12 @@ type Voter struct {
 	promotion promotionWatch
 	reporter  reporter
 
-	// What the last inspection has shown. A later reply may add a fault, which then stays until the next inspection.
+	// What the last inspection has shown. A later reply may add a fault, which then stays until the
+	// next inspection.
 	server serverinfo.Server
 	fault  error // why the server must not vote; nil if it may
-	// redial says that the node's name may lead to another server by now, so the next inspection takes a new connection.
+	// redial says that the node's name may lead to another server by now, so the next inspection
+	// takes a new connection.
 	redial    bool
 	undecided bool // decide has not run since, so the node's entry in the table is out of date
 
@@ -52,15 +56,18 @@ type Voter struct {
 	// masterCheckedAt is when the server was last seen to be the master, in the run that we know.
 	masterCheckedAt clock.Mono
 	tableVersion    uint64 // the table's version when the last Step began
-	// isWaiting says that this connection has shown that the node is in a restart delay, and grants no lock to anybody.
+	// isWaiting says that this connection has shown that the node is in a restart delay, and grants
+	// no lock to anybody.
 	isWaiting bool
 }
 
-// Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
+// Conn is the connection that carries the node's requests. Voters send everything through it, so
+// that nothing of ours can overtake a vote.
 type Conn interface {
-	// Exchange sends commands in one pipeline, and waits for the replies. It returns false if the connection broke: it is being replaced.
-	// Requests go on meanwhile. The answers to earlier ones reach PassesMasterCheck, CompareClock and the like during the call; those to
-	// later ones do not before the next Exchange, or the end of Step.
+	// Exchange sends commands in one pipeline, and waits for the replies. It returns false if the
+	// connection broke: it is being replaced. Requests go on meanwhile. The answers to earlier ones
+	// reach PassesMasterCheck, CompareClock and the like during the call; those to later ones do
+	// not before the next Exchange, or the end of Step.
 	Exchange(cmds ...redis.Cmder) bool
 	// Redial replaces the connection, and looks up the node's name again. It returns false, and
 	// does nothing, during the pause after the last dial.
@@ -70,25 +77,28 @@ type Conn interface {
 
 // Exchanger is a node's connection, or an operator's.
 type Exchanger interface {
-	// ExchangeBlocking sends commands in one pipeline, and gives the server so much longer than a node timeout. It returns false if the
-	// connection broke.
+	// ExchangeBlocking sends commands in one pipeline, and gives the server so much longer than a
+	// node timeout. It returns false if the connection broke.
 	ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool
 }
 
-// Connecting says that a new connection is being made. If too few other nodes vote, acquires wait for it as they did for the first one.
+// Connecting says that a new connection is being made. If too few other nodes vote, acquires wait
+// for it as they did for the first one.
 func (v *Voter) Connecting() {
 	v.undecided = true
 	v.gate.update(v.node, func(n *nodeEntry) { n.reconnecting = true })
 	v.gate.shutIfUnsure()
 }
 
-// Connected takes the replies of a new connection to Voters.Inspection, and a reading of the server's clock. Call it before any request is
-// sent: the server may have restarted since the last connection, and requests must ask for the marker of its present run.
+// Connected takes the replies of a new connection to Voters.Inspection, and a reading of the
+// server's clock. Call it before any request is sent: the server may have restarted since the last
+// connection, and requests must ask for the marker of its present run.
 func (v *Voter) Connected(inspection []redis.Cmder, s ClockSample) {
 	v.schedule.begin(v.cfg.Clock.Mono())
 	v.masterCheckedAt, v.isWaiting = s.Asked.Mono, false
 	v.takeInspection(inspection, s.Asked)
-	// decide looks for duplicates, too, but a request that is sent again leaves before the first step.
+	// decide looks for duplicates, too, but a request that is sent again leaves before the first
+	// step.
 	v.fault = cmp.Or(v.fault, v.table.duplicateFault(v.node))
 	v.chooseMarker()
 	v.CompareClock(s)
@@ -101,8 +111,9 @@ func (v *Voter) Away() {
 	v.gate.update(v.node, func(n *nodeEntry) { n.state, n.reconnecting = away, false })
 }
 
-// ReportRefusal says why the server refuses locks, or with nil that it takes them. The operator hears
-// of that as of a lost vote. But the server has forgotten nothing, so its answers go on counting.
+// ReportRefusal says why the server refuses locks, or with nil that it takes them. The operator
+// hears of that as of a lost vote. But the server has forgotten nothing, so its answers go on
+// counting.
 func (v *Voter) ReportRefusal(why error) {
 	var state voteState
 	v.gate.update(v.node, func(n *nodeEntry) { n.refusal, state = why, n.state })
@@ -111,8 +122,8 @@ func (v *Voter) ReportRefusal(why error) {
 	}
 }
 
-// NextStep returns when to call Step: at once if there is news, from this server or from another node, and otherwise when the next
-// inspection, replica probe or count of replicas is due.
+// NextStep returns when to call Step: at once if there is news, from this server or from another
+// node, and otherwise when the next inspection, replica probe or count of replicas is due.
 func (v *Voter) NextStep() clock.Mono {
 	if v.undecided || v.tableVersion != v.table.version.Load() {
 		return 0
@@ -124,8 +135,9 @@ func (v *Voter) NextStep() clock.Mono {
 	return min(v.schedule.next(v.cfg, v.fault), nextProbe, v.promotion.nextCount(v.server.Replicas))
 }
 
-// Step does what is due for the node, and brings it nearer to its vote if it has none. It returns early if the connection breaks. The table
-// shows that a step is running, so that acquires and Close can wait for it (gate.go).
+// Step does what is due for the node, and brings it nearer to its vote if it has none. It returns
+// early if the connection breaks. The table shows that a step is running, so that acquires and
+// Close can wait for it (gate.go).
 func (v *Voter) Step(c Conn) {
 	now := v.cfg.Clock.Mono()
 	v.tableVersion = v.table.version.Load()
@@ -153,7 +165,8 @@ func (v *Voter) Step(c Conn) {
 		}
 	}
 
-	// 2. Read the server's clock if some clock is in doubt. Read it again if the answer took too long to tell anything.
+	// 2. Read the server's clock if some clock is in doubt. Read it again if the answer took too
+	// long to tell anything.
 	for range clockTries {
 		if v.tracker.wantsReading() {
 			s, ok := readClock(c, v.cfg)
@@ -164,7 +177,8 @@ func (v *Voter) Step(c Conn) {
 		}
 	}
 
-	// 3. Bring its roster up to date. Find out from the stamps when its restart delays began, and help the other nodes to do so.
+	// 3. Bring its roster up to date. Find out from the stamps when its restart delays began, and
+	// help the other nodes to do so.
 	if !v.syncRoster(c) {
 		return
 	}
@@ -172,7 +186,8 @@ func (v *Voter) Step(c Conn) {
 		return
 	}
 
-	// 4. Hear its replicas, and decide whether the node votes. If it does not, the connection may be gone afterwards.
+	// 4. Hear its replicas, and decide whether the node votes. If it does not, the connection may
+	// be gone afterwards.
 	if !v.probeReplicas(c) {
 		return
 	}
@@ -187,9 +202,10 @@ func (v *Voter) Step(c Conn) {
 	}
 }
 
-// decide concludes from the last inspection whether the node is unfit, voting or waiting, and publishes that. It votes if its server has no
-// fault, has our vote marker for its present run, is not suspected of having lost keys since, and has its seat. A node that is neither
-// unfit nor voting takes its next step towards a vote, which may write a marker and then call decide again.
+// decide concludes from the last inspection whether the node is unfit, voting or waiting, and
+// publishes that. It votes if its server has no fault, has our vote marker for its present run, is
+// not suspected of having lost keys since, and has its seat. A node that is neither unfit nor
+// voting takes its next step towards a vote, which may write a marker and then call decide again.
 func (v *Voter) decide(c Conn) {
 	v.undecided = false
 	stage := v.marker.stage()
@@ -205,7 +221,8 @@ func (v *Voter) decide(c Conn) {
 	case stage == hasVote && !v.table.isMarkerInvalid(v.node) && v.Seat().Counts():
 		v.marker.resetBackOff()
 		if v.StaleMaster() == nil {
-			// The server's grants count, so a master that returns after it lacks locks (failback.go).
+			// The server's grants count, so a master that returns after it lacks locks
+			// (failback.go).
 			v.failbacks.noteCounted(v.node, v.server.Run, v.schedule.last)
 		}
 		v.setState(voting, nil, 0)
@@ -217,24 +234,28 @@ func (v *Voter) decide(c Conn) {
 		v.advanceToVote(c, stage)
 	}
 
-	// Requests follow the decision. A slot whose answers were being discarded is used again once no fault is left.
+	// Requests follow the decision. A slot whose answers were being discarded is used again once no
+	// fault is left.
 	if v.chooseMarker(); v.fault == nil {
 		v.slot.resume()
 	}
 }
 
-// setState publishes the node's state in the table, and tells the pool and the operator what has changed. why is the reason for an unfit or
-// waiting node, and until is when a waiting one may vote.
+// setState publishes the node's state in the table, and tells the pool and the operator what has
+// changed. why is the reason for an unfit or waiting node, and until is when a waiting one may
+// vote.
 func (v *Voter) setState(s voteState, why error, until clock.Mono) {
-	// 1. Publish. If its replicas' last confirmation would not last for a round, acquires wait for the next as they wait for a connection.
+	// 1. Publish. If its replicas' last confirmation would not last for a round, acquires wait for
+	// the next as they wait for a connection.
 	awaitsReplicas := s == voting && v.prober.awaitsAcks() && v.prober.termLeft() <= 2*v.cfg.BaseTimeout
 	v.gate.update(v.node, func(n *nodeEntry) {
 		n.state, n.reconnecting, n.why, n.votesAt = s, awaitsReplicas, why, until
 		n.notice.announced, n.notice.hasVoted = n.notice.announced && s != voting, n.notice.hasVoted || s == voting
 	})
 
-	// 2. Tell the pool of a restart delay, so that it renews its locks there. A server that lacks only its seat may still grant locks to
-	// other clients, and so does not count as waiting for that purpose (rule 10).
+	// 2. Tell the pool of a restart delay, so that it renews its locks there. A server that lacks
+	// only its seat may still grant locks to other clients, and so does not count as waiting for
+	// that purpose (rule 10).
 	waits := s == waiting && !v.seat.isOnlyObstacle()
 	began := waits && !v.isWaiting
 	if v.isWaiting = waits; began {
@@ -246,8 +267,9 @@ func (v *Voter) setState(s voteState, why error, until clock.Mono) {
 		return
 	}
 
-	// 3. Tell the operator. A delay that is over, or that a stamp may shorten in a moment, is not worth a report yet. Nor is any loss while
-	// the gate is shut: it announces a delay of the whole keyspace at once.
+	// 3. Tell the operator. A delay that is over, or that a stamp may shorten in a moment, is not
+	// worth a report yet. Nor is any loss while the gate is shut: it announces a delay of the whole
+	// keyspace at once.
 	soon := s == waiting && (until <= v.cfg.Clock.Mono() || v.fault == nil && v.delays.mayShorten(v.marker.stage(), v.Seat().Stage))
 	switch {
 	case s == voting:

@@ -7,23 +7,27 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A call for many busy keys may never find them all free at once: whenever its blocking key, the one that was in its way, is released,
-// another one is taken. Places in all queues do not help, because a newcomer takes a free key without a look at its queue. But every client
-// respects an offer, a free key that a node keeps for one waiter.
+// A call for many busy keys may never find them all free at once: whenever its blocking key, the
+// one that was in its way, is released, another one is taken. Places in all queues do not help,
+// because a newcomer takes a free key without a look at its queue. But every client respects an
+// offer, a free key that a node keeps for one waiter.
 //
-// So a call that starves raises a barrier. It asks as a fair call does, and keeps each of its keys offered to itself once that is free, until
-// it has them all. Earlier waiters may take these offers, so two barriers cannot deadlock. Offers expire, so the barrier of a crashed process
-// falls by itself.
+// So a call that starves raises a barrier. It asks as a fair call does, and keeps each of its keys
+// offered to itself once that is free, until it has them all. Earlier waiters may take these
+// offers, so two barriers cannot deadlock. Offers expire, so the barrier of a crashed process falls
+// by itself.
 //
-// A holder may stay for an hour, or wait for a key behind the barrier. So a barrier also falls after a while, and the call has to starve anew
-// for the next. All processes keep one timetable, by the nodes' clocks, or else several calls could block such a holder in turns:
+// A holder may stay for an hour, or wait for a key behind the barrier. So a barrier also falls
+// after a while, and the call has to starve anew for the next. All processes keep one timetable, by
+// the nodes' clocks, or else several calls could block such a holder in turns:
 //
 //	seconds        0       2       4       6       8
 //	first length   ##      ##      ##      ##      ##
 //	doubled        ####            ####            ####
 //
-// A barrier has to outlast the holders that it waits for, so its length doubles if a holder is slow while the barrier is down. To double after
-// each failure would be wrong: a holder that only waits for the barrier would be stalled for longer and longer.
+// A barrier has to outlast the holders that it waits for, so its length doubles if a holder is slow
+// while the barrier is down. To double after each failure would be wrong: a holder that only waits
+// for the barrier would be stalled for longer and longer.
 
 const (
 	// A call starves if it has been denied for so long, and its blocking key has changed so often.
@@ -36,7 +40,8 @@ const (
 	keepEvery     = protocol.OfferLasts / 2 // how often a barrier renews its offers
 )
 
-// starvation decides from the denials of a call for several keys when it needs a barrier, and for how long.
+// starvation decides from the denials of a call for several keys when it needs a barrier, and for
+// how long.
 type starvation struct {
 	notBefore clock.Mono    // for the next barrier
 	length    time.Duration // of the last barrier, or else of the first
@@ -54,8 +59,9 @@ type blocker struct {
 	heldSince time.Time // zero: the holder is unknown
 }
 
-// starves notes a refusal, and returns whether the line needs a barrier. Only a change of the blocking key counts: a call that one key blocks
-// all the time just waits for its holder. Nor do changes count while a barrier is up, as it collects the keys one by one.
+// starves notes a refusal, and returns whether the line needs a barrier. Only a change of the
+// blocking key counts: a call that one key blocks all the time just waits for its holder. Nor do
+// changes count while a barrier is up, as it collects the keys one by one.
 func (l *line) starves(r Refusal, now clock.Mono) bool {
 	if len(l.keys) == 1 || !r.Held {
 		return false
@@ -78,7 +84,8 @@ func (l *line) starves(r Refusal, now clock.Mono) bool {
 	return s.changes >= starvesChanges && now >= s.notBefore
 }
 
-// nextLength returns how long the next barrier lasts: twice as long as the last one if a holder has been too slow for that.
+// nextLength returns how long the next barrier lasts: twice as long as the last one if a holder has
+// been too slow for that.
 func (s *starvation) nextLength() time.Duration {
 	if s.slowHolder {
 		s.slowHolder, s.length = false, 2*s.length
@@ -88,9 +95,10 @@ func (s *starvation) nextLength() time.Duration {
 
 // barrierFell notes that a barrier has ended without a lock, so that the call has to starve anew.
 //
-// Usually the call now waits for the holder that has outlasted the barrier, and sees no change of key until that one has gone. But a node that
-// lacks the holder's key names other keys, which looks like starvation. So if the same holder has outlasted two barriers, they are futile: the
-// call raises none for a while, and then begins with a short one.
+// Usually the call now waits for the holder that has outlasted the barrier, and sees no change of
+// key until that one has gone. But a node that lacks the holder's key names other keys, which looks
+// like starvation. So if the same holder has outlasted two barriers, they are futile: the call
+// raises none for a while, and then begins with a short one.
 func (s *starvation) barrierFell(now clock.Mono) {
 	stays := s.blocker
 	if s.lastBlocker != nil && *s.lastBlocker == stays && !stays.heldSince.IsZero() {
@@ -109,8 +117,9 @@ type barrier struct {
 // isUp returns whether a line's barrier, which may be nil, keeps its keys now.
 func (b *barrier) isUp() bool { return b != nil && b.up }
 
-// adjustBarrier plans, raises or lowers the barrier after a round has failed. That includes what tendBarrier had to leave undone during the
-// round. A call that gets too few answers cannot use the keys, so it gives up its barrier.
+// adjustBarrier plans, raises or lowers the barrier after a round has failed. That includes what
+// tendBarrier had to leave undone during the round. A call that gets too few answers cannot use the
+// keys, so it gives up its barrier.
 func (l *line) adjustBarrier(r Refusal, now clock.Mono) {
 	switch starves, b := l.starves(r, now), l.barrier; {
 	case b == nil && starves:
@@ -123,7 +132,8 @@ func (l *line) adjustBarrier(r Refusal, now clock.Mono) {
 	}
 }
 
-// planBarrier plans a barrier for the next time of the timetable: when the nodes' time is a multiple of its period.
+// planBarrier plans a barrier for the next time of the timetable: when the nodes' time is a
+// multiple of its period.
 func (l *line) planBarrier(now clock.Mono) {
 	ls := l.lines
 	micros, _ := ls.Nodes.Micros(now)
@@ -142,8 +152,9 @@ func (l *line) planBarrier(now clock.Mono) {
 	})
 }
 
-// tendBarrier raises a barrier whose time has come, renews its offers, or lowers it at its end. During a round it only renews the offers,
-// which may not last as long as the round. The round itself changes the queues, so the rest is left to adjustBarrier.
+// tendBarrier raises a barrier whose time has come, renews its offers, or lowers it at its end.
+// During a round it only renews the offers, which may not last as long as the round. The round
+// itself changes the queues, so the rest is left to adjustBarrier.
 func (l *line) tendBarrier(now clock.Mono) {
 	b := l.barrier
 	switch {

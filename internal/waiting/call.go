@@ -9,8 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Call is one waiting call. It stands in a line with the other calls of this process for the same key (line.go). Only the first of them
-// asks, which is to begin a round: an acquire on all nodes. Its caller drives it:
+// Call is one waiting call. It stands in a line with the other calls of this process for the same
+// key (line.go). Only the first of them asks, which is to begin a round: an acquire on all nodes.
+// Its caller drives it:
 //
 //	Enter --> AwaitTurn --> a round --> Won
 //	           |     ^         |
@@ -35,30 +36,38 @@ type Call struct {
 
 	// How far it has got.
 	//
-	// awaitsTurn says that it has called AwaitTurn. Until then the nodes' time may be unknown, so it gets no place and no round.
+	// awaitsTurn says that it has called AwaitTurn. Until then the nodes' time may be unknown, so
+	// it gets no place and no round.
 	awaitsTurn bool
-	// asking says that its round is under way, or it is about to leave: nobody may begin another round for it.
+	// asking says that its round is under way, or it is about to leave: nobody may begin another
+	// round for it.
 	asking bool
-	// unreported says that it has asked, and not called Refused since, so that round may have been cut short.
+	// unreported says that it has asked, and not called Refused since, so that round may have been
+	// cut short.
 	unreported bool
 	// shares says that it has a part in the read lock of another call, and is in no line any more.
 	shares bool
-	// wake receives when another goroutine has set asking or shares; nil until the call has to sleep.
+	// wake receives when another goroutine has set asking or shares; nil until the call has to
+	// sleep.
 	wake chan struct{}
 
 	ownLine line // saves an allocation: the memory of its line, if this call has opened that
 }
 
-// Caller is what this package needs from the owner of a Call. Its methods are called with Lines.mu held, and must not block.
+// Caller is what this package needs from the owner of a Call. Its methods are called with Lines.mu
+// held, and must not block.
 type Caller interface {
-	// AskAhead hands the acquire of a sleeping call to all nodes, behind the requests that they already have. The call is woken afterwards.
-	// If that cannot be done without blocking, it may leave the acquire to the call's own goroutine.
+	// AskAhead hands the acquire of a sleeping call to all nodes, behind the requests that they
+	// already have. The call is woken afterwards. If that cannot be done without blocking, it may
+	// leave the acquire to the call's own goroutine.
 	AskAhead(place protocol.Place)
-	// Contended returns how long the rounds of rivals may go on, if they have split the vote of the call's last round; otherwise 0.
+	// Contended returns how long the rounds of rivals may go on, if they have split the vote of the
+	// call's last round; otherwise 0.
 	Contended() time.Duration
 	// Group returns a comparable value that is equal for calls that can share a read lock.
 	Group() any
-	// Share gives a reader a part in the lock that another call of its group has passed to Won. It returns false if that lock has ended.
+	// Share gives a reader a part in the lock that another call of its group has passed to Won. It
+	// returns false if that lock has ended.
 	Share(won any) bool
 }
 
@@ -69,13 +78,14 @@ type Want struct {
 	Reads   bool       // it shares its key with other readers
 	Expires bool       // its lock may end by the expiry of its keys, and not by a release
 	Since   clock.Mono // when it began
-	// MaxPause is its longest pause between rounds, which also limits those of the calls before it; 0: no limit.
+	// MaxPause is its longest pause between rounds, which also limits those of the calls before it;
+	// 0: no limit.
 	MaxPause time.Duration
 	Stop     <-chan struct{} // closed when the pool ends the call
 }
 
-// Enter puts a call at the end of its line, and returns -1. If too many calls wait for one of its keys, it returns the index of that key
-// instead, and the call is in no line.
+// Enter puts a call at the end of its line, and returns -1. If too many calls wait for one of its
+// keys, it returns the index of that key instead, and the call is in no line.
 func (ls *Lines) Enter(c *Call, caller Caller, want Want) (full int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -92,7 +102,8 @@ func (ls *Lines) Enter(c *Call, caller Caller, want Want) (full int) {
 	return -1
 }
 
-// lineUp appends a call to the line for its keys, which it opens if there is none. ls.mu must be held.
+// lineUp appends a call to the line for its keys, which it opens if there is none. ls.mu must be
+// held.
 func (c *Call) lineUp(want Want) {
 	ls, keys := c.lines, want.Keys
 	id := lineID{ls.name, keys[0]}
@@ -100,7 +111,8 @@ func (c *Call) lineUp(want Want) {
 	case want.Reads: // the nodes tell readers from writers by their names
 		id.name = ls.name.Reading()
 	case len(keys) > 1:
-		// The call gets a line and a name of its own, for it may stand in the same queues as our other calls.
+		// The call gets a line and a name of its own, for it may stand in the same queues as our
+		// other calls.
 		id = lineID{name: ls.newName()}
 	}
 	l := ls.lines[id]
@@ -112,7 +124,8 @@ func (c *Call) lineUp(want Want) {
 	}
 	c.line, l.calls = l, append(l.calls, c)
 
-	// The line may be in a long back-off that an earlier call has chosen. The new call's own limit must hold for it all the same.
+	// The line may be in a long back-off that an earlier call has chosen. The new call's own limit
+	// must hold for it all the same.
 	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
 	if soon := want.Since.Add(c.maxPause); l.timing.notBefore > soon {
 		l.timing.backOffUntil(soon)
@@ -120,10 +133,12 @@ func (c *Call) lineUp(want Want) {
 	}
 }
 
-// AwaitTurn waits until the call is the first of its line and a round is due, and returns the place with which it has to ask. If the call
-// had to sleep, Caller.AskAhead may have sent that acquire already. A reader also returns once Caller.Share has given it a lock.
+// AwaitTurn waits until the call is the first of its line and a round is due, and returns the place
+// with which it has to ask. If the call had to sleep, Caller.AskAhead may have sent that acquire
+// already. A reader also returns once Caller.Share has given it a lock.
 //
-// If ctx ends or Want.Stop is closed first, AwaitTurn returns ctx's error or ErrClosed, and the call must Leave.
+// If ctx ends or Want.Stop is closed first, AwaitTurn returns ctx's error or ErrClosed, and the
+// call must Leave.
 func (c *Call) AwaitTurn(ctx context.Context) (protocol.Place, error) {
 	if c.aside != nil {
 		return protocol.NoPlace, c.awaitTurnAside(ctx)
@@ -140,7 +155,8 @@ func (c *Call) AwaitTurn(ctx context.Context) (protocol.Place, error) {
 	}
 }
 
-// takeTurn returns whether the call's turn has come, or why it has to give up. If neither is so, it prepares the call to sleep.
+// takeTurn returns whether the call's turn has come, or why it has to give up. If neither is so, it
+// prepares the call to sleep.
 func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	ls := c.lines
 	ls.mu.Lock()
@@ -183,8 +199,9 @@ func (c *Call) wakeUp() {
 	}
 }
 
-// Won removes a call that has got its lock from its line, if it is in one. lock is for Last and Caller.Share. The next call of the line
-// waits until that lock ends (unlock.go), except among readers, who share it.
+// Won removes a call that has got its lock from its line, if it is in one. lock is for Last and
+// Caller.Share. The next call of the line waits until that lock ends (unlock.go), except among
+// readers, who share it.
 func (c *Call) Won(lock any) {
 	ls, l := c.lines, c.line
 	if ls == nil {
@@ -204,8 +221,8 @@ func (c *Call) Won(lock any) {
 	case l.reads:
 		l.admitReaders(c.caller.Group(), lock)
 	case c.expires && l.calls[0].fair:
-		// Usually our release tells the nodes the place of the next call. But these keys may expire first, and the nodes would then serve
-		// a later call of another process.
+		// Usually our release tells the nodes the place of the next call. But these keys may expire
+		// first, and the nodes would then serve a later call of another process.
 		l.givePlace(l.calls[0], ls.Clock.Mono())
 		l.place, l.queued = l.calls[0].place, true
 		ls.tellAll(l.keys, protocol.Join(l.place))
@@ -228,7 +245,8 @@ type Refusal struct {
 	NeedsQueue bool // a call that stands aside may never find the key free
 }
 
-// Refused notes that the call's round has failed, and decides what makes the next one due. The call keeps its position in the line.
+// Refused notes that the call's round has failed, and decides what makes the next one due. The call
+// keeps its position in the line.
 func (c *Call) Refused(r Refusal) {
 	ls, l := c.lines, c.line
 	ls.mu.Lock()
@@ -239,7 +257,8 @@ func (c *Call) Refused(r Refusal) {
 		return
 	}
 
-	// 1. Learn from the round. Only a call for several keys can find another key in its way than before.
+	// 1. Learn from the round. Only a call for several keys can find another key in its way than
+	// before.
 	keyChanged := l.queued && r.Key != l.last.key
 	if r.Held {
 		l.timing.recallAfter = 0
@@ -255,13 +274,15 @@ func (c *Call) Refused(r Refusal) {
 	l.last = lastRound{result: r.Why, key: r.Key, behindWaiter: r.Behind}
 	c.asking, c.unreported, l.queued, l.reservation.yielded = false, false, true, false
 
-	// 2. Plan the next round. If a wake-up can be relied on, and the key is not about to expire, there is nothing to plan.
+	// 2. Plan the next round. If a wake-up can be relied on, and the key is not about to expire,
+	// there is nothing to plan.
 	for _, later := range l.calls[1:] {
 		r.Pause = min(r.Pause, later.maxPause)
 	}
 	switch {
 	case !r.Held:
-		// Back off, even if a node still has our place, and offers us a key that we have just given back.
+		// Back off, even if a node still has our place, and offers us a key that we have just given
+		// back.
 		l.timing.backOffUntil(now.Add(r.Pause))
 	case !ls.hearsOffers():
 		l.timing.askBy(now.Add(r.Pause))
@@ -271,7 +292,8 @@ func (c *Call) Refused(r Refusal) {
 	l.adjustBarrier(r, now)
 }
 
-// Leave removes a call that gives up. If it was the last one of its line, the nodes remove our name from their queues.
+// Leave removes a call that gives up. If it was the last one of its line, the nodes remove our name
+// from their queues.
 func (c *Call) Leave() {
 	ls := c.lines
 	ls.mu.Lock()
@@ -292,9 +314,10 @@ func (c *Call) Leave() {
 	}
 }
 
-// Last returns what the line knows about the lock, for the error of a call that gives up. result is the Why of the last Refusal, or the
-// lock that Won was given since; nil if there was neither. expires is when the key in the way expires if a poll has told that, and otherwise
-// 0. behind says whether other calls of this process are ahead.
+// Last returns what the line knows about the lock, for the error of a call that gives up. result is
+// the Why of the last Refusal, or the lock that Won was given since; nil if there was neither.
+// expires is when the key in the way expires if a poll has told that, and otherwise 0. behind says
+// whether other calls of this process are ahead.
 func (c *Call) Last() (result any, expires clock.Mono, behind bool) {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()

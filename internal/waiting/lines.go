@@ -16,11 +16,13 @@ import (
 
 // Nodes is what this package needs from the nodes. Only Subscribe blocks.
 type Nodes interface {
-	// Micros converts an instant of our monotonic clock to the nodes' time: the median of their clocks, or 0 while too few are known.
-	// clocks is how many are. With more of them, the result can only become earlier.
+	// Micros converts an instant of our monotonic clock to the nodes' time: the median of their
+	// clocks, or 0 while too few are known. clocks is how many are. With more of them, the result
+	// can only become earlier.
 	Micros(at clock.Mono) (micros int64, clocks int)
-	// PassOn sends a node a release without a token. The node applies the action to its queue of each key. Then it offers the key to the
-	// first waiter, if the key is free or was offered to us.
+	// PassOn sends a node a release without a token. The node applies the action to its queue of
+	// each key. Then it offers the key to the first waiter, if the key is free or was offered to
+	// us.
 	PassOn(node int, keys []string, action protocol.Action)
 	// BaseTimeout returns the node timeout by which a waiter's turn is timed.
 	BaseTimeout() time.Duration
@@ -28,8 +30,8 @@ type Nodes interface {
 	EnoughVote() bool
 	// Poll asks a node how long the keys will last. It calls answered once if an answer comes.
 	Poll(node int, keys []string, answered func(protocol.Answer))
-	// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection
-	// breaks or ctx ends.
+	// Subscribe calls ready when the node has confirmed the subscription, and message for each
+	// message. It returns when the connection breaks or ctx ends.
 	Subscribe(ctx context.Context, node int, channel string, ready func(), message func(text string)) error
 }
 
@@ -56,9 +58,9 @@ type Lines struct {
 
 	// mu guards the fields below, all lines, and the fields of calls.
 	//
-	// All calls for a key share our name in the queues. If a request that removes the name overtook the acquire of a new call, it would
-	// remove that call's place, and nothing would wake it. So such requests are handed to the nodes under mu, which a new call has to take
-	// before it asks.
+	// All calls for a key share our name in the queues. If a request that removes the name overtook
+	// the acquire of a new call, it would remove that call's place, and nothing would wake it. So
+	// such requests are handed to the nodes under mu, which a new call has to take before it asks.
 	mu        sync.Mutex
 	lines     map[lineID]*line
 	listeners map[protocol.Waiter]Listener
@@ -94,8 +96,9 @@ func (ls *Lines) Close() {
 	ls.goroutines.Wait()
 }
 
-// Join adds a place to one node's queue, if a call still waits under its name. It is for a node whose acquire was never sent, because the
-// others had denied the call by then. Without its place there, that node would offer the key to a later waiter.
+// Join adds a place to one node's queue, if a call still waits under its name. It is for a node
+// whose acquire was never sent, because the others had denied the call by then. Without its place
+// there, that node would offer the key to a later waiter.
 func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -104,8 +107,9 @@ func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
 	}
 }
 
-// Withdraw removes a place from one node's queue, unless a call still waits under its name. It is for a slow node whose denial comes after
-// the others have granted the lock and it was released again. That release did not know that the node had queued the place.
+// Withdraw removes a place from one node's queue, unless a call still waits under its name. It is
+// for a slow node whose denial comes after the others have granted the lock and it was released
+// again. That release did not know that the node had queued the place.
 func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -114,8 +118,8 @@ func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
 	}
 }
 
-// HasLeft returns whether a place is one of this process under which no call waits for a key any more. An offer to it is then only a
-// leftover, which must not refuse this process's own acquires.
+// HasLeft returns whether a place is one of this process under which no call waits for a key any
+// more. An offer to it is then only a leftover, which must not refuse this process's own acquires.
 func (ls *Lines) HasLeft(place protocol.Place, key string) bool {
 	name := place.Waiter()
 	if !ls.isOurs(name) {
@@ -126,7 +130,8 @@ func (ls *Lines) HasLeft(place protocol.Place, key string) bool {
 	return !ls.waitsAs(name, key)
 }
 
-// isOurs returns whether a name is that of this process, or one of those that it derives from it for readers and by newName.
+// isOurs returns whether a name is that of this process, or one of those that it derives from it
+// for readers and by newName.
 func (ls *Lines) isOurs(name protocol.Waiter) bool {
 	return strings.HasPrefix(string(name), string(ls.name))
 }
@@ -137,7 +142,8 @@ func (ls *Lines) newName() protocol.Waiter {
 	return ls.name.Call(ls.names)
 }
 
-// find returns the line that waits for a key under a name, or nil. A line for several keys is listed by its name alone. ls.mu must be held.
+// find returns the line that waits for a key under a name, or nil. A line for several keys is
+// listed by its name alone. ls.mu must be held.
 func (ls *Lines) find(name protocol.Waiter, key string) *line {
 	return cmp.Or(ls.lines[lineID{name, key}], ls.lines[lineID{name: name}])
 }
@@ -154,8 +160,8 @@ func (ls *Lines) tellAll(keys []string, action protocol.Action) {
 	}
 }
 
-// countWaiter counts one more call for the keys, and returns -1. If MaxWaiters calls wait for one of them, it counts nothing, and returns the
-// index of that key. ls.mu must be held.
+// countWaiter counts one more call for the keys, and returns -1. If MaxWaiters calls wait for one
+// of them, it counts nothing, and returns the index of that key. ls.mu must be held.
 func (ls *Lines) countWaiter(keys []string) (full int) {
 	if ls.MaxWaiters == 0 {
 		return -1

@@ -11,33 +11,41 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Wake-ups are not enough. A holder that dies releases nothing, and its keys expire without a message. Messages get lost, and nodes that
-// restart forget their queues. So about once a second the poll asks all nodes how long the keys will last that our lines wait for, and makes
-// a round due for the time at which a key is free on K of them (line.go).
+// Wake-ups are not enough. A holder that dies releases nothing, and its keys expire without a
+// message. Messages get lost, and nodes that restart forget their queues. So about once a second
+// the poll asks all nodes how long the keys will last that our lines wait for, and makes a round
+// due for the time at which a key is free on K of them (line.go).
 //
-// It only reads, and one request covers many keys. If each line tried to acquire instead, 10 000 of them would take a fifth of a core.
+// It only reads, and one request covers many keys. If each line tried to acquire instead, 10 000 of
+// them would take a fifth of a core.
 
 const (
-	// pollEvery is the time between polls, less a random part of up to pollJitter, so that processes do not poll at the same time.
+	// pollEvery is the time between polls, less a random part of up to pollJitter, so that
+	// processes do not poll at the same time.
 	pollEvery  = protocol.PollEvery
 	pollJitter = pollEvery / 5
 	pollKeys   = 256       // the most keys in one request
 	pollBytes  = 256 << 10 // and roughly the most bytes of them
 
-	// idlePolls is for how many polls the subscriptions outlive the last waiting call, so that a busy lock does not keep reconnecting them.
+	// idlePolls is for how many polls the subscriptions outlive the last waiting call, so that a
+	// busy lock does not keep reconnecting them.
 	idlePolls = 5
-	// expiryJitter keeps processes that wait for the same dead holder from asking at the same moment, which would split the vote.
+	// expiryJitter keeps processes that wait for the same dead holder from asking at the same
+	// moment, which would split the vote.
 	expiryJitter = 5 * time.Millisecond
 
-	// askAgain is how long a line may wait without a round. Then it asks in any case, as the nodes may have forgotten their queues.
+	// askAgain is how long a line may wait without a round. Then it asks in any case, as the nodes
+	// may have forgotten their queues.
 	askAgain = time.Minute
-	// readAgain is the same for readers. They may be behind a process that has died while it waited to write, which only a round finds out.
+	// readAgain is the same for readers. They may be behind a process that has died while it waited
+	// to write, which only a round finds out.
 	readAgain = 5 * time.Second
 	// maxRefreshes limits how many lines ask for these two reasons after one poll.
 	maxRefreshes = 100
 )
 
-// listen is the goroutine that runs the subscriptions and the poll. It ends when the pool closes, or no call has waited for idlePolls.
+// listen is the goroutine that runs the subscriptions and the poll. It ends when the pool closes,
+// or no call has waited for idlePolls.
 func (ls *Lines) listen() {
 	ctx, cancel := context.WithCancel(ls.ctx)
 	var subscriptions sync.WaitGroup
@@ -67,9 +75,10 @@ func (ls *Lines) listen() {
 	}
 }
 
-// preparePoll returns the lines that wait for another process, and the key that each waits for. On the way it refreshes the places of those
-// that have not asked for long. anyWaits says whether the subscriptions are still needed. They are for a call that waits for a lock of this
-// process, too, but not for one that is alone in its first round.
+// preparePoll returns the lines that wait for another process, and the key that each waits for. On
+// the way it refreshes the places of those that have not asked for long. anyWaits says whether the
+// subscriptions are still needed. They are for a call that waits for a lock of this process, too,
+// but not for one that is alone in its first round.
 func (ls *Lines) preparePoll() (lines []*line, keys []string, anyWaits bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -89,18 +98,20 @@ func (ls *Lines) preparePoll() (lines []*line, keys []string, anyWaits bool) {
 	return lines, keys, anyWaits || len(ls.listeners) > 0
 }
 
-// waitsForOthers returns whether the line is between two rounds, and the lock is not with one of its own calls.
+// waitsForOthers returns whether the line is between two rounds, and the lock is not with one of
+// its own calls.
 func (l *line) waitsForOthers() bool { return !l.heldHere && !l.calls[0].asking }
 
-// needsRefresh returns whether the line has relied on its place for long enough, see askAgain and readAgain. Readers that know that they are
-// behind a waiter ask at each poll.
+// needsRefresh returns whether the line has relied on its place for long enough, see askAgain and
+// readAgain. Readers that know that they are behind a waiter ask at each poll.
 func (l *line) needsRefresh(now clock.Mono) bool {
 	waited := now.Sub(l.timing.askedAt)
 	return waited > askAgain || l.reads && (l.last.behindWaiter || waited > readAgain)
 }
 
-// refresh puts a line back into queues that may have lost it. A round does that. But the round of a fair call for several keys that has
-// yielded could begin a longer reservation (reserve.go), so that one only joins the queue of its blocking key.
+// refresh puts a line back into queues that may have lost it. A round does that. But the round of a
+// fair call for several keys that has yielded could begin a longer reservation (reserve.go), so
+// that one only joins the queue of its blocking key.
 func (l *line) refresh(now clock.Mono) {
 	if !l.reservation.yielded || l.timing.isBackingOff(now) {
 		l.timing.due = 0
@@ -117,11 +128,13 @@ type poll struct {
 	began      clock.Mono
 	enoughVote bool // K nodes had their vote then
 
-	// answers has, for each node that has answered, how long the key of each line lasts. It is guarded by ls.mu.
+	// answers has, for each node that has answered, how long the key of each line lasts. It is
+	// guarded by ls.mu.
 	answers [][]time.Duration
 }
 
-// pollAll asks the nodes about the key of each line. It cuts the list into requests that are too small to keep a server busy.
+// pollAll asks the nodes about the key of each line. It cuts the list into requests that are too
+// small to keep a server busy.
 func (ls *Lines) pollAll(lines []*line, keys []string) {
 	for len(lines) > 0 {
 		n := 0
@@ -137,8 +150,8 @@ func (ls *Lines) pollAll(lines []*line, keys []string) {
 	}
 }
 
-// answered takes one node's answer. From the Kth on, we know by when each key will be free on K nodes. A further answer can only make that
-// earlier.
+// answered takes one node's answer. From the Kth on, we know by when each key will be free on K
+// nodes. A further answer can only make that earlier.
 func (p *poll) answered(node int, a protocol.Answer) {
 	ls := p.ls
 	ls.mu.Lock()
@@ -176,7 +189,8 @@ func (l *line) isPassedBy(offer protocol.Place) bool {
 	return waits && l.place < offer && !l.timing.isBackingOff(l.lines.Clock.Mono())
 }
 
-// keyIsFreeIn takes the result of a poll, and plans a round if the blocking key is free, or will be before the next poll.
+// keyIsFreeIn takes the result of a poll, and plans a round if the blocking key is free, or will be
+// before the next poll.
 func (l *line) keyIsFreeIn(left time.Duration, now clock.Mono) {
 	if l.last.keyExpires = now.Add(left); left >= pollEvery {
 		return
@@ -189,11 +203,12 @@ func (l *line) keyIsFreeIn(left time.Duration, now clock.Mono) {
 	l.advance()
 }
 
-// endLongBackOff has a line ask that backs off for lack of a quorum, now that K nodes have answered a poll. Otherwise it could sleep on for long
-// after an outage is over. It asks even if the key is held, because it has left the queues.
+// endLongBackOff has a line ask that backs off for lack of a quorum, now that K nodes have answered
+// a poll. Otherwise it could sleep on for long after an outage is over. It asks even if the key is
+// held, because it has left the queues.
 //
-// Nodes may answer polls and still refuse acquires, as they do when they are out of memory. So the time after which a poll may do this again
-// doubles, until a round gets a quorum of answers.
+// Nodes may answer polls and still refuse acquires, as they do when they are out of memory. So the
+// time after which a poll may do this again doubles, until a round gets a quorum of answers.
 func (l *line) endLongBackOff(now clock.Mono) {
 	t := &l.timing
 	if t.notBefore > now.Add(pollEvery) && now.Sub(t.askedAt) >= t.recallAfter {

@@ -17,13 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Processes that wait for one key, on nodes that have the core of queue.lua in Go. Requests arrive in order on each connection.
+// Processes that wait for one key, on nodes that have the core of queue.lua in Go. Requests arrive
+// in order on each connection.
 
 const (
 	latency = time.Millisecond // one way, and up to twice that
 	ttl     = 2 * time.Second
 	digits  = protocol.PlaceDigits
-	// lull is the time before the trouble ends in which nobody gives up any more, and whoever is served comes again much later.
+	// lull is the time before the trouble ends in which nobody gives up any more, and whoever is
+	// served comes again much later.
 	lull = 20 * time.Millisecond
 )
 
@@ -309,7 +311,8 @@ func (w *world) disown() bool {
 	return true
 }
 
-// Calls come, give up and win while messages get lost, subscriptions break and holders die. Then all that stops.
+// Calls come, give up and win while messages get lost, subscriptions break and holders die. Then
+// all that stops.
 func TestNobodyIsForgottenWhateverGotLost(t *testing.T) {
 	for range 5 {
 		seed := rand.Uint64()

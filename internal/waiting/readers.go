@@ -7,11 +7,12 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// admitReaders dissolves a line of readers whose first call has won a lock. Readers do not exclude each other, so none of the rest has to
-// wait for its end.
+// admitReaders dissolves a line of readers whose first call has won a lock. Readers do not exclude
+// each other, so none of the rest has to wait for its end.
 //
-// The calls in the winner's group share its lock, which costs no request. The others need locks of their own, as their options differ. Each
-// such group gets a new line with a name of its own, and all of these ask at once.
+// The calls in the winner's group share its lock, which costs no request. The others need locks of
+// their own, as their options differ. Each such group gets a new line with a name of its own, and
+// all of these ask at once.
 func (l *line) admitReaders(winnersGroup, lock any) {
 	ls, byGroup := l.lines, map[any]*line{}
 	for _, c := range l.calls {
@@ -35,23 +36,26 @@ func (l *line) admitReaders(winnersGroup, lock any) {
 
 // writerProbe is a node's question whether a line still waits to write a key.
 //
-// New readers wait behind a writer in the queue, or else they could starve it. If that writer has died, they would wait for as long as the
-// present readers keep the key, since only an offer would show that it is gone. So the node sends it a wake-up that offers nothing, and
-// drops it from the queue unless it answers. A roll call does the same (protocol/summons.lua).
+// New readers wait behind a writer in the queue, or else they could starve it. If that writer has
+// died, they would wait for as long as the present readers keep the key, since only an offer would
+// show that it is gone. So the node sends it a wake-up that offers nothing, and drops it from the
+// queue unless it answers. A roll call does the same (protocol/summons.lua).
 type writerProbe struct {
 	node int
 	key  string
 }
 
-// noteProbe remembers a probe for answerProbes. It keeps each only once, and none for a key that is not the line's.
+// noteProbe remembers a probe for answerProbes. It keeps each only once, and none for a key that is
+// not the line's.
 func (l *line) noteProbe(node int, key string) {
 	if p := (writerProbe{node, key}); !slices.Contains(l.probes, p) && slices.Contains(l.keys, key) {
 		l.probes = append(l.probes, p)
 	}
 }
 
-// answerProbes confirms the places that the line still wants, by joining those queues again, and gives up the others. It must not be
-// called during a round: if that is won, the answer would put the line back into the queue.
+// answerProbes confirms the places that the line still wants, by joining those queues again, and
+// gives up the others. It must not be called during a round: if that is won, the answer would put
+// the line back into the queue.
 func (l *line) answerProbes(now clock.Mono) {
 	for _, p := range l.probes {
 		switch {

@@ -9,9 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A round finds "a" taken by the call for which it was given up, and that begins a longer reservation.
+// A round finds "a" taken by the call for which it was given up, and that begins a longer
+// reservation.
 func TestOffersOfAKeyThatWasGivenUpBeginNoRound(t *testing.T) {
-	// reserving returns a call that waits for "b" and has just begun to reserve "a", and how a node offers it a key.
+	// reserving returns a call that waits for "b" and has just begun to reserve "a", and how a node
+	// offers it a key.
 	reserving := func(p *pool) (c *caller, offer func(node int, key string)) {
 		c = p.enter("both", true, "a", "b")
 		offer = func(node int, key string) { p.offered(node, protocol.WakeUp{To: c.places[0].Waiter(), Key: key}) }

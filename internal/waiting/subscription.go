@@ -10,12 +10,14 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A node announces an offer, a released key that it keeps for us, on a pub/sub channel of our process. Each subscription takes a connection,
-// so a pool has them only while calls wait, and for some seconds after that.
+// A node announces an offer, a released key that it keeps for us, on a pub/sub channel of our
+// process. Each subscription takes a connection, so a pool has them only while calls wait, and for
+// some seconds after that.
 //
-// Pub/sub does not store messages. What is published while a subscription is down is lost, and the node takes a waiter that does not listen for
-// dead, and drops it from the queue. So this file tracks whether K nodes can reach us, which is enough for a round. While they cannot, lines
-// ask again after pauses.
+// Pub/sub does not store messages. What is published while a subscription is down is lost, and the
+// node takes a waiter that does not listen for dead, and drops it from the queue. So this file
+// tracks whether K nodes can reach us, which is enough for a round. While they cannot, lines ask
+// again after pauses.
 
 const (
 	// resubscribeAfter is the longest pause before a broken subscription is made again.
@@ -31,8 +33,8 @@ type subscriptions struct {
 	worksFrom []clock.Mono // by node: from when on its wake-ups reach us; clock.Never: they do not
 }
 
-// startListening starts the poll and the subscriptions, unless they run or the pool is closed. They end by themselves, see Lines.listen. ls.mu
-// must be held.
+// startListening starts the poll and the subscriptions, unless they run or the pool is closed. They
+// end by themselves, see Lines.listen. ls.mu must be held.
 func (ls *Lines) startListening() {
 	if s := &ls.subscriptions; !s.running && ls.ctx.Err() == nil {
 		s.running, s.startedAt = true, ls.Clock.Mono()
@@ -40,8 +42,8 @@ func (ls *Lines) startListening() {
 	}
 }
 
-// subscribe keeps a subscription to the wake-ups of one node until ctx ends. The pause after a break is random, so that the clients of a
-// restarted node do not all connect at once.
+// subscribe keeps a subscription to the wake-ups of one node until ctx ends. The pause after a
+// break is random, so that the clients of a restarted node do not all connect at once.
 func (ls *Lines) subscribe(ctx context.Context, node int) {
 	for again := false; ctx.Err() == nil; again = true {
 		_ = ls.Nodes.Subscribe(ctx, node, ls.Keyspace.Channel(ls.name), func() {
@@ -71,8 +73,9 @@ func (ls *Lines) hearsOffers() bool {
 	return slices.Sorted(slices.Values(ls.subscriptions.worksFrom))[ls.K-1] <= ls.Clock.Mono()
 }
 
-// isSubscribing returns whether the subscriptions are yet to be made: they have not been started, or were so recently that the nodes still
-// wait for them. A fair call then asks the nodes to keep its place although nobody listens. ls.mu must be held.
+// isSubscribing returns whether the subscriptions are yet to be made: they have not been started,
+// or were so recently that the nodes still wait for them. A fair call then asks the nodes to keep
+// its place although nobody listens. ls.mu must be held.
 func (ls *Lines) isSubscribing() bool {
 	s := &ls.subscriptions
 	if !s.running {
@@ -89,15 +92,18 @@ func (ls *Lines) Subscribed(node int) bool {
 	return ls.subscriptions.worksFrom[node] <= ls.Clock.Mono()
 }
 
-// Refuses notes that a node has refused queues or messages. Then it sends us no wake-ups, even if we could subscribe. The cause may pass, as
-// when it is out of memory, so we rely on it again after a while.
+// Refuses notes that a node has refused queues or messages. Then it sends us no wake-ups, even if
+// we could subscribe. The cause may pass, as when it is out of memory, so we rely on it again after
+// a while.
 func (ls *Lines) Refuses(node int) { ls.setWorksFrom(node, ls.Clock.Mono().Add(refusalLasts)) }
 
-// setWorksFrom notes from when on a node's wake-ups reach us; 0 is for a subscription that the node has just confirmed.
+// setWorksFrom notes from when on a node's wake-ups reach us; 0 is for a subscription that the node
+// has just confirmed.
 //
-// If that changes whether K nodes reach us, all lines are affected. When they do again, each asks at once, because offers may have been lost
-// meanwhile. When they no longer do, each has to ask without a wake-up. That round is put off by up to a second: a subscription that was
-// cut is mostly back before then, and thousands of lines would otherwise ask twice.
+// If that changes whether K nodes reach us, all lines are affected. When they do again, each asks
+// at once, because offers may have been lost meanwhile. When they no longer do, each has to ask
+// without a wake-up. That round is put off by up to a second: a subscription that was cut is mostly
+// back before then, and thousands of lines would otherwise ask twice.
 func (ls *Lines) setWorksFrom(node int, from clock.Mono) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -121,9 +127,10 @@ func (ls *Lines) setWorksFrom(node int, from clock.Mono) {
 	}
 }
 
-// queueAgain puts our lines back into the queues of a node that may have taken us for dead while its subscription was broken. It leaves out
-// the lines that have no place there, and those whose round under way will renew it. While fewer than K nodes reach us it does nothing, for
-// all lines ask again once enough do.
+// queueAgain puts our lines back into the queues of a node that may have taken us for dead while
+// its subscription was broken. It leaves out the lines that have no place there, and those whose
+// round under way will renew it. While fewer than K nodes reach us it does nothing, for all lines
+// ask again once enough do.
 func (ls *Lines) queueAgain(node int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -173,7 +173,8 @@ func TestNobodyKeepsAPlaceOrAnOfferThatNobodyWants(t *testing.T) {
 	})
 }
 
-// All calls of a process share a name in the queues. Whoever takes it out must not take it from one that has just asked.
+// All calls of a process share a name in the queues. Whoever takes it out must not take it from one
+// that has just asked.
 func TestACallThatComesAsTheLastOneGoesStaysInTheQueues(t *testing.T) {
 	for name, test := range map[string]struct {
 		last func(p *pool)
@@ -289,7 +290,8 @@ func TestAPlaceIsWithdrawnOnlyIfNoCallWaitsUnderItsName(t *testing.T) {
 	})
 }
 
-// Nodes name different keys in their denials, so the call may stand in the queue of "a" on some of them while it waits for "b".
+// Nodes name different keys in their denials, so the call may stand in the queue of "a" on some of
+// them while it waits for "b".
 func TestACallForSeveralKeysPassesOnAKeyThatItDoesNotWaitFor(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		c := p.enter("both", false, "a", "b")
@@ -322,7 +324,8 @@ func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
 	})
 }
 
-// Node 0 is free, and offers the key after each round. The key that node 1 offers is kept from others until the call asks.
+// Node 0 is free, and offers the key after each round. The key that node 1 offers is kept from
+// others until the call asks.
 func TestACallThatHasBackedOffSoonAnswersTheOfferOfAnotherNode(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		c := p.queued("c", false)
@@ -337,7 +340,8 @@ func TestACallThatHasBackedOffSoonAnswersTheOfferOfAnotherNode(t *testing.T) {
 	})
 }
 
-// Its rounds meet the failing rounds of rivals, now on this key and now on that one, and spoil them in turn.
+// Its rounds meet the failing rounds of rivals, now on this key and now on that one, and spoil them
+// in turn.
 func TestACallWhoseObstacleChangesDoesNotAskAtOnceForTheOffersOfItsOwnReleases(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		c := p.enter("both", false, "a", "b")

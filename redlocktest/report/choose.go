@@ -16,8 +16,8 @@ const (
 	shortHistory  = 90 * time.Second // up to here, only violations are drawn larger
 )
 
-// chooseWindows returns the times to draw larger: those that the caller asked for, those of violations, and in a long history those of the
-// first losses.
+// chooseWindows returns the times to draw larger: those that the caller asked for, those of
+// violations, and in a long history those of the first losses.
 func chooseWindows(s *story, o Options, violations []*redlocktest.Violation) []Window {
 	all := o.Zoom
 	around := max(time.Duration(3*min(s.longest, 1<<58)), 2*time.Second)

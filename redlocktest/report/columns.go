@@ -2,7 +2,8 @@ package report
 
 import "time"
 
-// columns are the pixels of the plot from left to right. Each keeps the highest value that was marked there.
+// columns are the pixels of the plot from left to right. Each keeps the highest value that was
+// marked there.
 type columns struct {
 	p     *picture
 	worst []int

@@ -51,7 +51,8 @@ type change struct {
 	state state
 }
 
-// state says what the clients know about a node. If a column has several states, the highest is drawn.
+// state says what the clients know about a node. If a column has several states, the highest is
+// drawn.
 type state int
 
 const (
@@ -245,11 +246,13 @@ func (r *reader) finish(names map[string]string) {
 	slices.SortFunc(s.nodes, func(a, b *nodeStory) int { return byName(cmp.Or(names[a.name], a.name), cmp.Or(names[b.name], b.name)) })
 }
 
-// placeBands puts each band into its row. If the same fault of a node was recorded for several clients, it makes one band of them.
+// placeBands puts each band into its row. If the same fault of a node was recorded for several
+// clients, it makes one band of them.
 func (r *reader) placeBands() {
 	type same struct {
 		node, text string
-		// from and to are in tenths of a second, because a test makes the fault for one client after the other.
+		// from and to are in tenths of a second, because a test makes the fault for one client
+		// after the other.
 		from, to int64
 	}
 	shared := map[same]int{} // by fault: its index in the node's bands, plus 1

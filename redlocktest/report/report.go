@@ -1,15 +1,17 @@
-// Package report draws a history of locks as one web page. The page needs no network, scripts or fonts, so you can send it, print it, and
-// read it on a phone.
+// Package report draws a history of locks as one web page. The page needs no network, scripts or
+// fonts, so you can send it, print it, and read it on a phone.
 //
 //	f, err := os.Create("report.html")
 //	...
 //	err = report.Write(f, history, report.Options{Title: "Last night", Err: history.Check()})
 //
-// Time goes from left to right. Each node has a row that shows its faults, and whether clients reached it and let it vote. Each client has
-// a row that shows when it held a lock, how much time was left at each moment, and its renewals, losses, failed tries and writes.
+// Time goes from left to right. Each node has a row that shows its faults, and whether clients
+// reached it and let it vote. Each client has a row that shows when it held a lock, how much time
+// was left at each moment, and its renewals, losses, failed tries and writes.
 //
-// Events that are too close to each other are drawn as one, so a page with a hundred thousand records stays small. Larger pictures show the
-// time around each violation, and around the first losses of a long history.
+// Events that are too close to each other are drawn as one, so a page with a hundred thousand
+// records stays small. Larger pictures show the time around each violation, and around the first
+// losses of a long history.
 package report
 
 import (
@@ -31,7 +33,8 @@ type Options struct {
 	Title    string    // the heading; default "History"
 	Text     string    // a sentence below it
 	Promises []Promise // listed with a mark for kept or broken
-	// Unfinished is the reason if the run was not finished. Such a run proves nothing, even if all promises were kept.
+	// Unfinished is the reason if the run was not finished. Such a run proves nothing, even if all
+	// promises were kept.
 	Unfinished string
 	Names      map[string]string // short names of nodes, by the Node of the records
 	// Err is the result of the history's checks; the page shows each *redlocktest.Violation in it.
@@ -61,7 +64,8 @@ type Section struct {
 	Options Options
 }
 
-// Write writes a page about one history. It returns an error if w fails, or if the history's file cannot be read.
+// Write writes a page about one history. It returns an error if w fails, or if the history's file
+// cannot be read.
 func Write(w io.Writer, h *redlocktest.History, opts Options) error {
 	return WriteAll(w, cmp.Or(opts.Title, "History"), "", []Section{{h, opts}})
 }

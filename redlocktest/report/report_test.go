@@ -101,7 +101,8 @@ func (e *element) num(t testing.TB, attr string) float64 {
 	return x
 }
 
-// story1: client A holds the lock for 10 s, renews it once, node n1 is away for 2 s, A loses the lock.
+// story1: client A holds the lock for 10 s, renews it once, node n1 is away for 2 s, A loses the
+// lock.
 func story1() *redlocktest.History {
 	at := func(ms int) time.Duration { return time.Hour + time.Duration(ms)*time.Millisecond }
 	return historyOf(
@@ -268,7 +269,8 @@ func TestSeveralHistoriesShareAPage(t *testing.T) {
 	}
 }
 
-// The page of an hour with a hundred thousand records is small, and has larger pictures of the losses.
+// The page of an hour with a hundred thousand records is small, and has larger pictures of the
+// losses.
 func TestALongHistoryStaysSmall(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	h := redlocktest.NewHistory()

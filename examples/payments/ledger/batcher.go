@@ -13,10 +13,12 @@ const (
 	maxBatch      = 256    // transfers under one lock and in one transaction
 	maxPerAccount = 1024   // transfers under way for one account
 	maxPending    = 10_000 // transfers under way in the process
-	// maxAttempts is how many batches may fail with a transfer in them, before its caller gets the error.
+	// maxAttempts is how many batches may fail with a transfer in them, before its caller gets the
+	// error.
 	maxAttempts = 3
 
-	// asideTime is how long a locked account is remembered; longer than a client takes to repeat its request.
+	// asideTime is how long a locked account is remembered; longer than a client takes to repeat
+	// its request.
 	asideTime = 5 * time.Second
 )
 
@@ -30,7 +32,8 @@ const (
 
 var (
 	errClosed = errors.New("the ledger is closed")
-	// errRejected says that the database has refused a batch because of one of its transfers, and not which.
+	// errRejected says that the database has refused a batch because of one of its transfers, and
+	// not which.
 	errRejected = errors.New("a constraint of the database has rejected a transfer")
 )
 
@@ -40,12 +43,15 @@ type busyError struct{ account string }
 func (e *busyError) Error() string { return fmt.Sprintf("account %s is locked", e.account) }
 func (e *busyError) Unwrap() error { return ErrBusy }
 
-// batcher is a group commit for each account. A transfer queues at the busier of its two accounts, which suits a hot payer and a hot payee
-// alike. Each queue has a goroutine that settles whatever has arrived during its previous batch, so a lone transfer waits for no timer.
+// batcher is a group commit for each account. A transfer queues at the busier of its two accounts,
+// which suits a hot payer and a hot payee alike. Each queue has a goroutine that settles whatever
+// has arrived during its previous batch, so a lone transfer waits for no timer.
 //
-// Queues only form batches. Two of them may have an account in common, and then take turns by its lock, as two processes do.
+// Queues only form batches. Two of them may have an account in common, and then take turns by its
+// lock, as two processes do.
 //
-// When a batch finds an account locked, that account is set aside: its transfers move to its own queue, and the others go on without them.
+// When a batch finds an account locked, that account is set aside: its transfers move to its own
+// queue, and the others go on without them.
 type batcher struct {
 	settle  func([]Transfer, lane) (map[string]Receipt, error) // set by newBatcher, then read-only
 	running sync.WaitGroup                                     // the queues' goroutines
@@ -74,7 +80,8 @@ func newBatcher(settle func([]Transfer, lane) (map[string]Receipt, error)) *batc
 	return &batcher{settle: settle, queues: map[string][]*request{}, load: map[string]int{}, aside: map[string]*time.Timer{}}
 }
 
-// submit returns the receipt for t's key. If ctx ends first, t is dropped from its queue, but a batch that has begun goes on with it.
+// submit returns the receipt for t's key. If ctx ends first, t is dropped from its queue, but a
+// batch that has begun goes on with it.
 func (b *batcher) submit(ctx context.Context, t Transfer) (Receipt, error) {
 	r := &request{Transfer: t, ctx: ctx, done: make(chan struct{})}
 	if err := b.admit(r); err != nil {
@@ -133,7 +140,8 @@ func (b *batcher) drain(account string) {
 	}
 }
 
-// run settles a batch. If the database rejects it, run halves it until the transfer to blame is alone, so that the others are booked.
+// run settles a batch. If the database rejects it, run halves it until the transfer to blame is
+// alone, so that the others are booked.
 func (b *batcher) run(account string, batch []*request, l lane) {
 	transfers := make([]Transfer, len(batch))
 	for i, r := range batch {
@@ -174,8 +182,9 @@ func (b *batcher) next(account string) (batch []*request, l lane) {
 	return batch, l
 }
 
-// finish answers the requests of a batch, or returns them to the front of their queue. A locked account costs only its own transfers an
-// attempt. A rejected transfer gets no other, because it would fail the next batch, too.
+// finish answers the requests of a batch, or returns them to the front of their queue. A locked
+// account costs only its own transfers an attempt. A rejected transfer gets no other, because it
+// would fail the next batch, too.
 func (b *batcher) finish(account string, batch []*request, receipts map[string]Receipt, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -198,7 +207,8 @@ func (b *batcher) finish(account string, batch []*request, receipts map[string]R
 	b.queues[account] = slices.Insert(b.queues[account], 0, again...)
 }
 
-// setAsideLocked sets an account aside until its queue's next batch has ended, and for asideTime at most.
+// setAsideLocked sets an account aside until its queue's next batch has ended, and for asideTime at
+// most.
 func (b *batcher) setAsideLocked(account string) {
 	b.restoreLocked(account)
 	b.aside[account] = time.AfterFunc(asideTime, func() {

@@ -8,8 +8,9 @@ import (
 	"fmt"
 )
 
-// errKeyTaken says that a transfer between other accounts, and so under other locks, has stored one of the batch's keys since they were
-// read. The next transaction finds that key, and books the rest.
+// errKeyTaken says that a transfer between other accounts, and so under other locks, has stored one
+// of the batch's keys since they were read. The next transaction finds that key, and books the
+// rest.
 var errKeyTaken = errors.New("an idempotency key was used for two transfers at once")
 
 // snapshot is the part of the books that a batch needs.
@@ -32,8 +33,9 @@ type entry struct {
 	Amount  int64  `json:"amount"`
 }
 
-// book reads, decides and writes, with two statements for a batch of any size. It returns the receipts by key. It writes balances that it
-// has computed from a plain read, so it is only correct under the accounts' locks and their fence.
+// book reads, decides and writes, with two statements for a batch of any size. It returns the
+// receipts by key. It writes balances that it has computed from a plain read, so it is only correct
+// under the accounts' locks and their fence.
 func (l *Ledger) book(ctx context.Context, tx *sql.Tx, batch []Transfer) (map[string]Receipt, error) {
 	s, err := l.read(ctx, tx, batch)
 	if err != nil {
@@ -78,7 +80,8 @@ func (l *Ledger) read(ctx context.Context, tx *sql.Tx, batch []Transfer) (*snaps
 	return s, rows.Err()
 }
 
-// apply decides the transfers in order. Each sees the balances and keys that the earlier ones have left.
+// apply decides the transfers in order. Each sees the balances and keys that the earlier ones have
+// left.
 func (s *snapshot) apply(batch []Transfer) changes {
 	// The entries are not nil, which would be null in JSON.
 	c := changes{balances: map[string]int64{}, entries: []entry{}}

@@ -1,7 +1,8 @@
 // Package ledger moves money between accounts, from any number of processes.
 //
-// A batch of transfers locks its accounts, and then reads, decides and writes in one fenced transaction. The lock makes processes take
-// turns. The fence keeps the books right when the lock cannot: its owner was paused, or Redis lost its keys.
+// A batch of transfers locks its accounts, and then reads, decides and writes in one fenced
+// transaction. The lock makes processes take turns. The fence keeps the books right when the lock
+// cannot: its owner was paused, or Redis lost its keys.
 package ledger
 
 import (
@@ -20,7 +21,8 @@ import (
 const (
 	// accountPrefix and an account's ID are the name of its lock.
 	accountPrefix = "account:"
-	// txTimeout keeps a database that hangs from holding accounts locked. Under fencesql it is safe to give up at any point.
+	// txTimeout keeps a database that hangs from holding accounts locked. Under fencesql it is safe
+	// to give up at any point.
 	txTimeout = 10 * time.Second
 )
 
@@ -62,7 +64,8 @@ func Open(ctx context.Context, cfg Config) (*Ledger, error) {
 	return l, nil
 }
 
-// Close refuses new transfers, and waits for those under way. That includes batches whose callers have all left.
+// Close refuses new transfers, and waits for those under way. That includes batches whose callers
+// have all left.
 func (l *Ledger) Close() { l.batcher.close() }
 
 // Ready returns nil if the database answers and a quorum of Redis nodes votes.
@@ -73,7 +76,8 @@ func (l *Ledger) Ready(ctx context.Context) error {
 	return l.cfg.Locks.Ready(ctx)
 }
 
-// OpenAccount creates an account, and may be repeated with the same opening balance. It needs no lock, as it changes no row that exists.
+// OpenAccount creates an account, and may be repeated with the same opening balance. It needs no
+// lock, as it changes no row that exists.
 func (l *Ledger) OpenAccount(ctx context.Context, id string, opening int64) (Account, error) {
 	if !idPattern.MatchString(id) {
 		return Account{}, invalidID("the account's ID")
@@ -105,8 +109,9 @@ func (l *Ledger) Account(ctx context.Context, id string) (Account, error) {
 	return a, err
 }
 
-// Transfer books or refuses t, once for its key, and returns the receipt when that is committed. ErrInvalid and ErrConflict are final, too.
-// After any other error, also that of ctx, t may be booked now or later: repeat the call to get its receipt.
+// Transfer books or refuses t, once for its key, and returns the receipt when that is committed.
+// ErrInvalid and ErrConflict are final, too. After any other error, also that of ctx, t may be
+// booked now or later: repeat the call to get its receipt.
 func (l *Ledger) Transfer(ctx context.Context, t Transfer) (Receipt, error) {
 	if err := t.validate(); err != nil {
 		return Receipt{}, err
@@ -118,15 +123,17 @@ func (l *Ledger) Transfer(ctx context.Context, t Transfer) (Receipt, error) {
 	return r, err
 }
 
-// settle books a batch under the locks of all its accounts, and returns the receipts by key. After any error it may be called again, even
-// after fencesql.ErrCommitUnknown: the next transaction waits at the fence until this one has ended, and then finds the keys or not.
+// settle books a batch under the locks of all its accounts, and returns the receipts by key. After
+// any error it may be called again, even after fencesql.ErrCommitUnknown: the next transaction
+// waits at the fence until this one has ended, and then finds the keys or not.
 func (l *Ledger) settle(batch []Transfer, lane lane) (receipts map[string]Receipt, err error) {
 	var accounts []string
 	for _, t := range batch {
 		accounts = append(accounts, accountPrefix+t.From, accountPrefix+t.To)
 	}
 
-	// Without WithFair, small batches could starve a large one. With it, later batches wait even for those of its accounts that are free.
+	// Without WithFair, small batches could starve a large one. With it, later batches wait even
+	// for those of its accounts that are free.
 	opts := []redlock.LockOption{redlock.WithMaxWait(l.cfg.LockWait)}
 	if lane == regular {
 		opts = append(opts, redlock.WithFair())

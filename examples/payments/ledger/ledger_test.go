@@ -22,7 +22,8 @@ import (
 	driversqlite "modernc.org/sqlite"
 )
 
-// site is the servers that several ledgers share. It is the connector of their database, so that it can break commits.
+// site is the servers that several ledgers share. It is the connector of their database, so that it
+// can break commits.
 type site struct {
 	t      *testing.T
 	nodes  *redlocktest.Nodes

@@ -15,18 +15,21 @@ const (
 	retryInterval  = time.Second            // after any other failure
 )
 
-// Sender delivers the receipts of booked transfers. It returns nil only once the receiver has stored them all.
+// Sender delivers the receipts of booked transfers. It returns nil only once the receiver has
+// stored them all.
 type Sender func(ctx context.Context, events []Receipt) error
 
-// window is the part of the outbox that the next delivery takes. It passes through the outbox again and again. A delivery that fails is
-// halved, and a single event that fails is left for the next pass. So a receiver that refuses a large body, or one event, still gets the rest.
+// window is the part of the outbox that the next delivery takes. It passes through the outbox again
+// and again. A delivery that fails is halved, and a single event that fails is left for the next
+// pass. So a receiver that refuses a large body, or one event, still gets the rest.
 type window struct {
 	after int64 // the sequence number of the last event that this pass has left behind
 	size  int
 }
 
-// SendOutbox delivers each booked transfer at least once, in any order; the receiver deduplicates by its key. Every process calls it, and
-// an elected one does the work. It returns once ctx has ended or the pool is shut down.
+// SendOutbox delivers each booked transfer at least once, in any order; the receiver deduplicates
+// by its key. Every process calls it, and an elected one does the work. It returns once ctx has
+// ended or the pool is shut down.
 func (l *Ledger) SendOutbox(ctx context.Context, send Sender) error {
 	return l.cfg.Locks.Lead(ctx, outboxLock, func(ctx context.Context) error {
 		l.cfg.Log.Info("elected to send the outbox")
@@ -45,8 +48,8 @@ func (l *Ledger) SendOutbox(ctx context.Context, send Sender) error {
 	})
 }
 
-// deliver sends the window's events, deletes them, moves the window, and returns how long to pause. It needs no fence: the worst that a
-// deposed leader can do is to send an event again.
+// deliver sends the window's events, deletes them, moves the window, and returns how long to pause.
+// It needs no fence: the worst that a deposed leader can do is to send an event again.
 func (l *Ledger) deliver(ctx context.Context, w *window, send Sender) (pause time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()

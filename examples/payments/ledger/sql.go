@@ -8,12 +8,15 @@ import (
 	"github.com/redlock/redlock/fencesql"
 )
 
-// statements is the SQL that differs between databases. Lists travel as JSON, so one prepared statement serves batches of every size.
+// statements is the SQL that differs between databases. Lists travel as JSON, so one prepared
+// statement serves batches of every size.
 type statements struct {
 	schema string
-	// read takes transfers. For each it returns from, its balance, to, its balance, and the receipt of its key; NULL for what is missing.
+	// read takes transfers. For each it returns from, its balance, to, its balance, and the receipt
+	// of its key; NULL for what is missing.
 	read string
-	// write takes balances by account, entries and receipts. It counts the receipts that it has stored as the affected rows.
+	// write takes balances by account, entries and receipts. It counts the receipts that it has
+	// stored as the affected rows.
 	write string
 	// forget takes the sequence numbers of events, and deletes these from the outbox.
 	forget string
@@ -21,8 +24,8 @@ type statements struct {
 
 var dialects = map[fencesql.Dialect]*statements{fencesql.Postgres: &postgres, fencesql.SQLite: &sqlite}
 
-// schema lacks the type of a generated primary key. It has no CHECK (balance >= 0), so that tests show what the lock and the fence
-// achieve alone. Add one to yours as a second line of defence.
+// schema lacks the type of a generated primary key. It has no CHECK (balance >= 0), so that tests
+// show what the lock and the fence achieve alone. Add one to yours as a second line of defence.
 const schema = `
 	CREATE TABLE IF NOT EXISTS accounts (
 		id      TEXT PRIMARY KEY,
@@ -44,7 +47,8 @@ const schema = `
 		seq   %[1]s,
 		event TEXT NOT NULL)`
 
-// Subqueries and ANY(ARRAY(...)) make the planner use the indexes. For a join with a JSON list it may scan a whole table.
+// Subqueries and ANY(ARRAY(...)) make the planner use the indexes. For a join with a JSON list it
+// may scan a whole table.
 var postgres = statements{
 	// Without the advisory lock, CREATE TABLE IF NOT EXISTS fails when two processes start at once.
 	schema: `SELECT pg_advisory_xact_lock(hashtext('payments schema'));` + fmt.Sprintf(schema, "BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY"),
@@ -68,7 +72,8 @@ var postgres = statements{
 	forget: `DELETE FROM outbox WHERE seq = ANY(ARRAY(SELECT json_array_elements_text($1)::bigint))`,
 }
 
-// OR IGNORE would also skip a transfer that breaks a CHECK. Without a WHERE, SQLite reads ON CONFLICT as a join.
+// OR IGNORE would also skip a transfer that breaks a CHECK. Without a WHERE, SQLite reads ON
+// CONFLICT as a join.
 var sqlite = statements{
 	schema: fmt.Sprintf(schema, "INTEGER PRIMARY KEY AUTOINCREMENT"),
 	read: `
@@ -87,7 +92,8 @@ var sqlite = statements{
 	forget: `DELETE FROM outbox WHERE seq IN (SELECT value FROM json_each($1))`,
 }
 
-// isRejection returns whether the database has refused the values of a write, by a column's type, a constraint or a trigger.
+// isRejection returns whether the database has refused the values of a write, by a column's type, a
+// constraint or a trigger.
 func isRejection(err error) bool {
 	var postgres interface{ SQLState() string }
 	var sqlite interface{ Code() int }

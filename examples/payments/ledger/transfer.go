@@ -6,14 +6,16 @@ import (
 	"regexp"
 )
 
-// MaxAmount limits amounts and balances, which count a currency's smallest unit. Every JSON parser reads integers up to it exactly, and the
-// sum of two cannot overflow.
+// MaxAmount limits amounts and balances, which count a currency's smallest unit. Every JSON parser
+// reads integers up to it exactly, and the sum of two cannot overflow.
 const MaxAmount = 1<<53 - 1
 
 var (
-	// ErrInvalid says that a request is malformed. Nothing was stored, and its idempotency key is still free.
+	// ErrInvalid says that a request is malformed. Nothing was stored, and its idempotency key is
+	// still free.
 	ErrInvalid = errors.New("invalid request")
-	// ErrConflict says that an earlier, different request has used the idempotency key or the account's ID. Nothing was changed.
+	// ErrConflict says that an earlier, different request has used the idempotency key or the
+	// account's ID. Nothing was changed.
 	ErrConflict = errors.New("conflict")
 	// ErrNotFound says that there is no such account.
 	ErrNotFound = errors.New("no such account")
@@ -36,7 +38,8 @@ type Transfer struct {
 	Amount int64  `json:"amount"`
 }
 
-// Receipt is a transfer with its outcome. It is final: the same request gets the same receipt, also if that is a refusal.
+// Receipt is a transfer with its outcome. It is final: the same request gets the same receipt, also
+// if that is a refusal.
 type Receipt struct {
 	Transfer
 	Status Status `json:"status"`

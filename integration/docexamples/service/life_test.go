@@ -57,7 +57,8 @@ func TestAServiceThatFollowsTheManualComesToNoHarm(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrSettings)
 	require.NoError(t, hasty.Close())
 
-	// 3. The same step by the guide. A job that has run under both locks is not repeated afterwards.
+	// 3. The same step by the guide. A job that has run under both locks is not repeated
+	// afterwards.
 	for _, args := range [][]string{{"init", "--prefix", "quorum:", "--yes"}, {"doctor", "--prefix", "quorum:"}} {
 		out, err := d.redlock(args...)
 		require.NoError(t, err, out)

@@ -66,7 +66,8 @@ func onServers(t *testing.T, code string, set *servers.Set) string {
 	return strings.Replace(code, lists[0][1], `"`+strings.Join(set.URLs(), `", "`)+`"`, 1)
 }
 
-// runProgram builds a program with this module's requirements, and returns what it prints. It has less time than a new server waits for its vote.
+// runProgram builds a program with this module's requirements, and returns what it prints. It has
+// less time than a new server waits for its vote.
 func runProgram(t *testing.T, source string) (string, error) {
 	bin := filepath.Join(t.TempDir(), "main")
 	require.NoError(t, os.WriteFile(bin+".go", []byte(source), 0o600))

@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package tutorial tests docs/tutorial.md by typing it into a shell, and runs the programs of the README.
+// Package tutorial tests docs/tutorial.md by typing it into a shell, and runs the programs of the
+// README.
 package tutorial
 
 import (
@@ -49,13 +50,15 @@ func TestTheTutorialWorksAsTyped(t *testing.T) {
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT group_concat(id ORDER BY rowid) FROM entries`).Scan(&entries))
 	require.NotContains(t, entries, "slow", "the former owner has written")
 
-	// A busy machine can fail a payment by a timeout. "..." stands for the rest of a command's output.
+	// A busy machine can fail a payment by a timeout. "..." stands for the rest of a command's
+	// output.
 	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), `\.\.\.`, `[^$]*`)
 	require.Regexp(timing.Sensitive(t), "^"+pattern+"$", printed)
 	assert.Equal(t, "deposit,rent,fast,food,tram", entries)
 }
 
-// fromCheckout replaces the downloads. With the versions of the integration module, all packages are in the build cache.
+// fromCheckout replaces the downloads. With the versions of the integration module, all packages
+// are in the build cache.
 var fromCheckout = strings.NewReplacer("@latest", "", "\ngo get ", `
 cp "$CHECKOUT"/integration/go.{mod,sum} .
 go mod edit -module pay
@@ -64,8 +67,9 @@ go list `)
 
 func port(t *testing.T) string { return strconv.Itoa(servers.ReservePort(t)) }
 
-// parse turns the code blocks of a page into a script, and the output that it must print. The commands of an sh block must succeed.
-// Those of a console block are judged by their output, which the script prints after a line "$".
+// parse turns the code blocks of a page into a script, and the output that it must print. The
+// commands of an sh block must succeed. Those of a console block are judged by their output, which
+// the script prints after a line "$".
 func parse(t *testing.T, page string) (script, shown string) {
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		switch language, code := block[1], block[2]; language {
@@ -88,7 +92,8 @@ func parse(t *testing.T, page string) (script, shown string) {
 	return script, shown
 }
 
-// run runs a script in dir, and returns its standard output. It kills the servers that a failed script leaves behind.
+// run runs a script in dir, and returns its standard output. It kills the servers that a failed
+// script leaves behind.
 func run(t *testing.T, dir, script string, env ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()

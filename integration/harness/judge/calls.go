@@ -9,7 +9,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Refusal begins the Text of a Failed record if a command or another library has said that the resource is held.
+// Refusal begins the Text of a Failed record if a command or another library has said that the
+// resource is held.
 const Refusal = "held by another"
 
 // outcome is how a call for a lock has ended.
@@ -70,7 +71,8 @@ func callsOf(records []redlocktest.Record) (all []*call) {
 	return all
 }
 
-// outcomeOf reads the text of an error. Only its verdict counts, which comes before the nodes: those may name a holder in any error.
+// outcomeOf reads the text of an error. Only its verdict counts, which comes before the nodes:
+// those may name a holder in any error.
 func outcomeOf(text string) outcome {
 	_, verdict, isOurs := strings.Cut(text, "acquire ")
 	verdict, _, _ = strings.Cut(verdict, " node ")

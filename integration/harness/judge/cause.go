@@ -12,13 +12,14 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// CheckHonest accepts any fault before a loss as its cause, and a run nearly always has some fault. The library promises
-// more: a minority of nodes never costs a held lock. So a loss must have a sufficient cause in the TTL before it.
-// Either a majority of nodes was, at some moment, away from that client or without a vote. Or the process itself did
-// not run.
+// CheckHonest accepts any fault before a loss as its cause, and a run nearly always has some fault.
+// The library promises more: a minority of nodes never costs a held lock. So a loss must have a
+// sufficient cause in the TTL before it. Either a majority of nodes was, at some moment, away from
+// that client or without a vote. Or the process itself did not run.
 
-// stillFor returns the shortest stall that may cost a process its lock: a quarter of the TTL, counting all its stalls
-// since then together. Renewals come within a third of the TTL, and again soon after one that failed.
+// stillFor returns the shortest stall that may cost a process its lock: a quarter of the TTL,
+// counting all its stalls since then together. Renewals come within a third of the TTL, and again
+// soon after one that failed.
 func (e *Evidence) stillFor() time.Duration { return e.TTL / 4 }
 
 // trouble is a fault as it happened, including the time to recover from it.
@@ -42,8 +43,8 @@ func (t trouble) lastChange() time.Duration {
 	return t.healed
 }
 
-// checkSteady returns an error for each loss without a sufficient cause. It counts the losses that only a stall
-// explains.
+// checkSteady returns an error for each loss without a sufficient cause. It counts the losses that
+// only a stall explains.
 func (e *Evidence) checkSteady() error {
 	troubles := e.troubles()
 	var errs []error
@@ -97,8 +98,9 @@ func majorityAway(about []trouble, since time.Duration, nodes int) bool {
 	return false
 }
 
-// expiredEarly returns whether a wrong clock explains that Unlock found the keys gone. A contended lock may have only three
-// keys. If one expires early on a node that still votes, a majority lacks it, and Unlock is right to say so.
+// expiredEarly returns whether a wrong clock explains that Unlock found the keys gone. A contended
+// lock may have only three keys. If one expires early on a node that still votes, a majority lacks
+// it, and Unlock is right to say so.
 func expiredEarly(about []trouble, loss redlocktest.Record) bool {
 	return loss.Kind == redlocktest.Released && reports(loss, redlock.LossTaken) && some(about, ForgetsUnseen)
 }
@@ -134,7 +136,8 @@ func describe(about []trouble, loss redlocktest.Record) string {
 	return strings.Join(all, "; ")
 }
 
-// lateAtAll is the shortest delay of timers that counts as a stall. No shorter one is recorded as a stall.
+// lateAtAll is the shortest delay of timers that counts as a stall. No shorter one is recorded as a
+// stall.
 const lateAtAll = 100 * time.Millisecond
 
 // troubles returns all faults and all times at which a client's process stood still.
@@ -174,8 +177,8 @@ func (e *Evidence) troubles() (all []trouble) {
 	return all
 }
 
-// everybody returns the client that a delay of this process affects; "" means all. A delay of the harness's process
-// affects all, because the network between clients and nodes runs in it.
+// everybody returns the client that a delay of this process affects; "" means all. A delay of the
+// harness's process affects all, because the network between clients and nodes runs in it.
 func everybody(client string) string {
 	if client == Harness {
 		return ""

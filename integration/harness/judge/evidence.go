@@ -65,15 +65,19 @@ type Effect uint
 const (
 	// TakesNode means that the node is unreachable or has no vote, until it has recovered.
 	TakesNode Effect = 1 << iota
-	// TakesMajority means the same of most nodes, for some client: locks may be lost, and none may be available.
+	// TakesMajority means the same of most nodes, for some client: locks may be lost, and none may
+	// be available.
 	TakesMajority
-	// Silences means that a majority does not answer, so a lock that is held for a TTL meanwhile must be lost.
+	// Silences means that a majority does not answer, so a lock that is held for a TTL meanwhile
+	// must be lost.
 	Silences
-	// ForgetsUnseen means that the node may lose keys before it loses its vote, which is safe only while all others are healthy.
+	// ForgetsUnseen means that the node may lose keys before it loses its vote, which is safe only
+	// while all others are healthy.
 	ForgetsUnseen
 	Revives   // deleted keys may come back, or keys may live longer
 	FailsOver // a replica is promoted
-	// Pauses means that the process stands still, all or most of the time, which may cost it its locks.
+	// Pauses means that the process stands still, all or most of the time, which may cost it its
+	// locks.
 	Pauses
 	DeletesKeys // held locks are deleted on the servers
 	// AnswersLate, with TakesNode, means that the node only stalls, and then answers every request.
@@ -113,8 +117,8 @@ func Load(dir string) (*Evidence, error) {
 	return e, nil
 }
 
-// Split returns the run twice: without the clients whose names begin with prefix, and with only those, which use another library. Both have
-// the faults, and what the harness has measured.
+// Split returns the run twice: without the clients whose names begin with prefix, and with only
+// those, which use another library. Both have the faults, and what the harness has measured.
 func (e *Evidence) Split(prefix string) (ours, theirs *Evidence) {
 	part := func(foreign bool) *Evidence {
 		p := &Evidence{Notes: e.Notes, Dir: e.Dir, History: redlocktest.NewHistory()}
@@ -129,7 +133,8 @@ func (e *Evidence) Split(prefix string) (ours, theirs *Evidence) {
 	return part(false), part(true)
 }
 
-// Stalled returns for how long the harness's process did not run between from and to, plus twice the largest delay of its timers.
+// Stalled returns for how long the harness's process did not run between from and to, plus twice
+// the largest delay of its timers.
 func (e *Evidence) Stalled(from, to time.Duration) time.Duration {
 	var frozen, late time.Duration
 	for _, rec := range e.Records {
@@ -144,8 +149,8 @@ func (e *Evidence) Stalled(from, to time.Duration) time.Duration {
 	return frozen + 2*late
 }
 
-// unknownWrites returns a record for each hold that a client had when it was killed: its process may have written
-// without living long enough to record it.
+// unknownWrites returns a record for each hold that a client had when it was killed: its process
+// may have written without living long enough to record it.
 func unknownWrites(records []redlocktest.Record) (unknown []redlocktest.Record) {
 	held := map[string]map[string]redlocktest.Record{} // client, hold
 	for _, rec := range records {
@@ -172,7 +177,8 @@ func unknownWrites(records []redlocktest.Record) (unknown []redlocktest.Record) 
 	return unknown
 }
 
-// sharedStalls returns a copy of each stall of the harness's process for each client that lived in it at the time.
+// sharedStalls returns a copy of each stall of the harness's process for each client that lived in
+// it at the time.
 func sharedStalls(records []redlocktest.Record, clients []string) (copies []redlocktest.Record) {
 	first, last := map[string]time.Duration{}, map[string]time.Duration{}
 	var stalls []redlocktest.Record

@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// A run proves something only if things really broke. A fault that could not be caused does not count: it excuses
-// nothing, and if there are more than a few, the run fails.
+// A run proves something only if things really broke. A fault that could not be caused does not
+// count: it excuses nothing, and if there are more than a few, the run fails.
 
 // notDoneMost is the percentage of faults that may fail to be caused. One may fail in any run.
 const notDoneMost = 5
 
-// checkFelt returns an error if too few of the planned faults were caused, or if some could not be mended.
+// checkFelt returns an error if too few of the planned faults were caused, or if some could not be
+// mended.
 func (e *Evidence) checkFelt() error {
 	if e.Calm {
 		return NotLookedAt("no fault was planned")

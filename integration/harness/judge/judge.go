@@ -1,13 +1,15 @@
-// Package judge checks what a run of the harness has recorded, and writes its summary. It reads only the run's directory, so a run can
-// be judged again later.
+// Package judge checks what a run of the harness has recorded, and writes its summary. It reads
+// only the run's directory, so a run can be judged again later.
 //
 // The usual checks require:
 //
 //   - exclusive, fences, store: mutual exclusion, increasing fencing tokens, no lost update.
-//   - honest, told, unlock: each loss had a cause, and was reported by the deadline plus timer lag and 20 ms (250 ms or more in CI, and
-//     where several runs share the machine); Unlock hid none.
-//   - steady, calm: no loss while a majority was healthy and the process ran; none at all without faults.
-//   - clean, tidy: no key is left a TTL after the end; with a TTL of 6 s or more, none stays for long after its release.
+//   - honest, told, unlock: each loss had a cause, and was reported by the deadline plus timer lag
+//     and 20 ms (250 ms or more in CI, and where several runs share the machine); Unlock hid none.
+//   - steady, calm: no loss while a majority was healthy and the process ran; none at all without
+//     faults.
+//   - clean, tidy: no key is left a TTL after the end; with a TTL of 6 s or more, none stays for
+//     long after its release.
 //   - serves: a healthy majority grants free locks within two waits, whatever the other nodes do.
 //   - back, alive: every client recovers, and none exits by itself.
 //   - felt: the faults were injected, except for at most 5 % or one, and all were healed.
@@ -35,7 +37,8 @@ type NotLookedAt string
 
 func (n NotLookedAt) Error() string { return "not looked at: " + string(n) }
 
-// Late is the error of a check that only bounds a delay, which a busy machine can exceed. No check of safety may return it.
+// Late is the error of a check that only bounds a delay, which a busy machine can exceed. No check
+// of safety may return it.
 type Late struct{ error }
 
 // OnlyTiming makes each failure of a test [Late].
@@ -85,7 +88,8 @@ func All() []Check {
 	}
 }
 
-// Complete returns [All], and the check that needs a complete history: one with every call that anybody has made for its resources.
+// Complete returns [All], and the check that needs a complete history: one with every call that
+// anybody has made for its resources.
 func Complete() []Check {
 	return append(All(), Check{"refusals", "a call was refused only if somebody else had the resource or was taking it", (*Evidence).checkRefusals})
 }

@@ -19,7 +19,8 @@ type Summary struct {
 	TTL      time.Duration `json:"ttl"`
 	Checks   []Verdict     `json:"checks"`
 
-	// Faults counts the steps of the plan that were done; each counts once, however many nodes it affected.
+	// Faults counts the steps of the plan that were done; each counts once, however many nodes it
+	// affected.
 	Faults  int            `json:"faults"`
 	Kinds   map[string]int `json:"kinds"`
 	Costly  int            `json:"costly"`  // faults that took a majority
@@ -57,7 +58,8 @@ type Summary struct {
 	ToldLate  int `json:"toldLate"`  // after it
 	ByStalls  int `json:"byStalls"`  // losses that only a process's stall explains
 	AtUnlock  int `json:"atUnlock"`  // further losses, which only Unlock reported
-	// MedianLate is the median time after the deadline, by processes that did not stand still at that time.
+	// MedianLate is the median time after the deadline, by processes that did not stand still at
+	// that time.
 	MedianLate time.Duration `json:"medianLate"`
 	P99Late    time.Duration `json:"p99Late"` // 99 % were no later
 	// MaxLate is the worst, by a process that did not stand still at that time.
@@ -82,11 +84,13 @@ type held struct {
 	ended       bool // given back, told lost, or its process gone
 
 	reads bool
-	// last is the last moment at which the holder is known to have lived without having given the lock back.
+	// last is the last moment at which the holder is known to have lived without having given the
+	// lock back.
 	last time.Duration
 }
 
-// ProbePrefix begins the names of resources for which nobody contends. The gaps between their locks measure availability.
+// ProbePrefix begins the names of resources for which nobody contends. The gaps between their locks
+// measure availability.
 const ProbePrefix = "probe-"
 
 func (e *Evidence) measure() {
@@ -183,7 +187,8 @@ func (s *Summary) lateness(records []redlocktest.Record) {
 		}
 		s.ToldLate++
 		s.MaxLateAny = max(s.MaxLateAny, late)
-		// A process notices that it stood still a moment after it wakes up, perhaps after the loss is reported.
+		// A process notices that it stood still a moment after it wakes up, perhaps after the loss
+		// is reported.
 		i, _ := slices.BinarySearchFunc(still[rec.Client], rec.Deadline, func(f redlocktest.Record, at time.Duration) int { return cmp.Compare(f.At, at) })
 		if fs := still[rec.Client][i:]; len(fs) == 0 || fs[0].Began > rec.At {
 			ran = append(ran, late)
@@ -286,8 +291,8 @@ func holdsOf(records []redlocktest.Record) (all []*held) {
 	return all
 }
 
-// overlaps counts the holds that began while another holder still believed in its lock on the same resource. It also
-// sums up how long both did.
+// overlaps counts the holds that began while another holder still believed in its lock on the same
+// resource. It also sums up how long both did.
 func (s *Summary) overlaps(holds []*held) {
 	// These have, by resource, the hold that lasts longest.
 	last, lastWriter := map[string]*held{}, map[string]*held{}

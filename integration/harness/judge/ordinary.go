@@ -16,7 +16,8 @@ const (
 	NodeWaits = "waits: " // a pool says that it waits for its vote; the reason follows
 )
 
-// Ordinary returns the checks for a run whose faults are all harmless: [Complete], and that the faults have cost nothing.
+// Ordinary returns the checks for a run whose faults are all harmless: [Complete], and that the
+// faults have cost nothing.
 func Ordinary() []Check {
 	return append(Complete(),
 		Check{"held", "no held lock was lost", ofLocks(func(e *Evidence) error { return e.describeAll(lossesOf(e.Records)) })},
@@ -63,7 +64,8 @@ func (e *Evidence) Cost() Cost {
 	}
 }
 
-// needlessWaits returns the first report for each node that has waited without a failover, after all clients were first served.
+// needlessWaits returns the first report for each node that has waited without a failover, after
+// all clients were first served.
 func (e *Evidence) needlessWaits() (first []redlocktest.Record) {
 	troubles, told := e.troubles(), map[string]bool{}
 	for _, rec := range e.Records {
@@ -89,7 +91,8 @@ func (e *Evidence) checkCalls() error {
 	return errors.Join(errs...)
 }
 
-// failures returns the calls that failed after all clients were first served, and before they were told to stop.
+// failures returns the calls that failed after all clients were first served, and before they were
+// told to stop.
 func (e *Evidence) failures(calls []*call) []*call {
 	return slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.outcome != failed || c.began < e.Began || c.returned > e.Ended })
 }

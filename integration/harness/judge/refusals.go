@@ -9,13 +9,17 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// A caller that is told ErrHeld leaves the work to the holder, and reports nothing. So a refusal needs a rival:
+// A caller that is told ErrHeld leaves the work to the holder, and reports nothing. So a refusal
+// needs a rival:
 //
-//   - a call for one of its resources that got the lock or reported a failure, and whose keys may have been on the nodes;
-//   - or a refused call that had such a rival. Calls that have only refused each other excuse nobody.
+//   - a call for one of its resources that got the lock or reported a failure, and whose keys may
+//     have been on the nodes;
+//   - or a refused call that had such a rival. Calls that have only refused each other excuse
+//     nobody.
 //
-// What the caller's own pool has given up is no rival. The history does not say which refused calls were for a read lock or a permit, so
-// one rival of any kind is enough. A workload tests those calls on resources that nobody else wants.
+// What the caller's own pool has given up is no rival. The history does not say which refused calls
+// were for a read lock or a permit, so one rival of any kind is enough. A workload tests those
+// calls on resources that nobody else wants.
 
 // checkRefusals returns an error for each refusal without a rival.
 func (e *Evidence) checkRefusals() error {
@@ -90,14 +94,16 @@ func (e *Evidence) inTheWayUntil(o *call, of pool, troubles []trouble) time.Dura
 			break
 		}
 		if t.healed >= o.began {
-			// The call's release may be lost, and its request may be executed as late as the healing.
+			// The call's release may be lost, and its request may be executed as late as the
+			// healing.
 			gone = max(gone, o.over+e.TTL, t.lastChange()+e.TTL)
 		}
 	}
 	return gone + undo
 }
 
-// mayMeetKilled returns whether c may have met a call that was never recorded, because its process was killed.
+// mayMeetKilled returns whether c may have met a call that was never recorded, because its process
+// was killed.
 func (e *Evidence) mayMeetKilled(c *call) bool {
 	const longestCall = 4 // TTLs
 	return slices.ContainsFunc(e.Records, func(rec redlocktest.Record) bool {

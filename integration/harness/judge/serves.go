@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// checkServes returns an error for each client whose probes kept failing for more than two waits, during which a majority was healthy and
-// no fault began or ended. Unlike "back" it needs no repair: a minority may stay dead. Processes that follow each other under one name
-// count as one client, so a command that fails each time is found, too.
+// checkServes returns an error for each client whose probes kept failing for more than two waits,
+// during which a majority was healthy and no fault began or ended. Unlike "back" it needs no
+// repair: a minority may stay dead. Processes that follow each other under one name count as one
+// client, so a command that fails each time is found, too.
 func (e *Evidence) checkServes() error {
 	troubles := e.troubles()
 	failingSince, told := map[string]time.Duration{}, map[string]bool{} // by client
@@ -43,7 +44,8 @@ func (e *Evidence) checkServes() error {
 	return errors.Join(errs...)
 }
 
-// settled returns when a fault last began or ended for a client, and whether those that are in place leave it a majority and let it run.
+// settled returns when a fault last began or ended for a client, and whether those that are in
+// place leave it a majority and let it run.
 func (e *Evidence) settled(troubles []trouble, client string, now time.Duration) (since time.Duration, healthy bool) {
 	away := map[string]bool{}
 	for _, t := range troubles {

@@ -14,9 +14,9 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// This file checks the keys on the nodes during the run. After an Unlock or a failed acquire, no key stays on a
-// reachable node for longer than a node timeout and three seconds. The TTL must be longer than that, or all keys expire
-// before they could be too late.
+// This file checks the keys on the nodes during the run. After an Unlock or a failed acquire, no
+// key stays on a reachable node for longer than a node timeout and three seconds. The TTL must be
+// longer than that, or all keys expire before they could be too late.
 
 // KeysFile is the file in a run's directory with a SeenKey in each line.
 const KeysFile = "keys.log"
@@ -24,8 +24,9 @@ const KeysFile = "keys.log"
 // UndoAfter is how long a key may stay after it was given back, beyond a node timeout.
 const UndoAfter = 3 * time.Second
 
-// ClosedUnconfirmed is the Text of a NodeEvent record: the client's Close has left releases that a node had not confirmed. Nobody is left
-// to repeat them, so those keys expire like those of a killed client.
+// ClosedUnconfirmed is the Text of a NodeEvent record: the client's Close has left releases that a
+// node had not confirmed. Nobody is left to repeat them, so those keys expire like those of a
+// killed client.
 const ClosedUnconfirmed = "closed with unconfirmed releases"
 
 // keysSlack is the time that the machine may take to read the keys, and to run a client.
@@ -104,7 +105,8 @@ func (e *Evidence) checkTidy() error {
 // owner returns the client that a token belongs to: the token ends with its label.
 func owner(token string) string { return token[strings.LastIndexByte(token, ' ')+1:] }
 
-// givenBack returns when each hold was given back, or 0 if it was not, and when each client was killed.
+// givenBack returns when each hold was given back, or 0 if it was not, and when each client was
+// killed.
 func givenBack(records []redlocktest.Record) (over map[string]time.Duration, killed kills) {
 	over, killed = map[string]time.Duration{}, kills{}
 	handles := map[string]int{} // readers of one process may share a token

@@ -2,8 +2,9 @@ package judge
 
 import "fmt"
 
-// checkTold returns an error if no loss at all was reported, although a fault must have cost a lock: a majority was silent for longer than
-// the TTL, and the holder was there all that time. The other checks believe the deadlines that a lock shows; this one does not.
+// checkTold returns an error if no loss at all was reported, although a fault must have cost a
+// lock: a majority was silent for longer than the TTL, and the holder was there all that time. The
+// other checks believe the deadlines that a lock shows; this one does not.
 func (e *Evidence) checkTold() error {
 	var verdict error = NotLookedAt("no majority was silent for that long")
 	holds := holdsOf(e.Records)

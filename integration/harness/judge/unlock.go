@@ -10,10 +10,11 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Unlock may be the first to report a loss: its release finds the keys gone, or the deadline has just passed. The history
-// has that only as the error of a Released record.
+// Unlock may be the first to report a loss: its release finds the keys gone, or the deadline has
+// just passed. The history has that only as the error of a Released record.
 
-// lossesOf returns the first report of each loss that was not agreed upon: a Lost record, or a Released one.
+// lossesOf returns the first report of each loss that was not agreed upon: a Lost record, or a
+// Released one.
 func lossesOf(records []redlocktest.Record) (losses []redlocktest.Record) {
 	told := map[string]bool{} // by hold
 	for _, rec := range records {
@@ -35,7 +36,8 @@ func reports(rec redlocktest.Record, reasons ...redlock.LossReason) bool {
 	return slices.ContainsFunc(reasons, func(why redlock.LossReason) bool { return strings.Contains(rec.Text, string(why)) })
 }
 
-// checkUnlock returns an error for each Unlock that returned nil for a lock whose loss had been reported.
+// checkUnlock returns an error for each Unlock that returned nil for a lock whose loss had been
+// reported.
 func (e *Evidence) checkUnlock() error {
 	told := map[string]bool{} // by hold
 	var errs []error

@@ -43,7 +43,8 @@ func (s *Service) Checks() []judge.Check {
 	}
 }
 
-// AuditMoney returns an error if the database alone shows that the books are wrong. It may be called under load.
+// AuditMoney returns an error if the database alone shows that the books are wrong. It may be
+// called under load.
 func (s *Service) AuditMoney() error { return auditMoney(s.w.T, s.db).err() }
 
 // querier is a database or a transaction.
@@ -51,7 +52,8 @@ type querier interface {
 	Query(query string, args ...any) (*sql.Rows, error)
 }
 
-// counterexamples are single statements. Each sees a consistent snapshot, so they may run under load.
+// counterexamples are single statements. Each sees a consistent snapshot, so they may run under
+// load.
 var counterexamples = map[rule]string{
 	sumUnchanged: fmt.Sprintf(`SELECT format('%%s, not %[1]d', sum(balance)) FROM accounts HAVING sum(balance) <> %[1]d`, allMoney),
 	neverNegative: `
@@ -111,7 +113,8 @@ func (s *Service) audit(db querier) findings {
 	return found
 }
 
-// auditDamagedBooks shows that each rule can fail. It damages books that are right, and rolls that back.
+// auditDamagedBooks shows that each rule can fail. It damages books that are right, and rolls that
+// back.
 func (s *Service) auditDamagedBooks() (missed error) {
 	for rule, damage := range map[rule]string{
 		sumUnchanged:      `UPDATE accounts SET balance = balance + 1, opening = opening + 1 WHERE id = 'shop'`,

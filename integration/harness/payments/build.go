@@ -19,7 +19,8 @@ func Build(root, dir string, flags ...string) (string, error) {
 	return binary, nil
 }
 
-// BuildWithoutFence is Build with testdata/unfenced in place of the package fencesql. So the service needs no unsafe flag.
+// BuildWithoutFence is Build with testdata/unfenced in place of the package fencesql. So the
+// service needs no unsafe flag.
 func BuildWithoutFence(root, dir string) (string, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {

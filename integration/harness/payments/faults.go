@@ -15,7 +15,8 @@ import (
 
 const hotLock = "account:" + hotAccount
 
-// moment is what a process is doing when a fault hits it. For a transaction it is a pattern for the last statement.
+// moment is what a process is doing when a fault hits it. For a transaction it is a pattern for the
+// last statement.
 type moment string
 
 const (
@@ -50,8 +51,9 @@ func faultsAt(f fault, moments ...moment) (faults []fault) {
 // maxPasses is how often a schedule goes through its faults if what it must show does not happen.
 const maxPasses = 10
 
-// Faults returns a schedule that goes through all faults in random order, so many times, spread evenly over so many transfers. It audits the
-// money after each. It goes on while an event is missing that a run must show.
+// Faults returns a schedule that goes through all faults in random order, so many times, spread
+// evenly over so many transfers. It audits the money after each. It goes on while an event is
+// missing that a run must show.
 func (s *Service) Faults(passes, transfers int) harness.Script {
 	return func(_ context.Context, w *harness.World) {
 		done := 0
@@ -67,7 +69,8 @@ func (s *Service) Faults(passes, transfers int) harness.Script {
 	}
 }
 
-// UntilDamaged returns a schedule of those Faults that make two owners. It ends as soon as the books are wrong.
+// UntilDamaged returns a schedule of those Faults that make two owners. It ends as soon as the
+// books are wrong.
 func (s *Service) UntilDamaged() harness.Script {
 	return func(context.Context, *harness.World) {
 		for i := 0; i < maxPasses*len(deletions) && s.AuditMoney() == nil; i++ {
@@ -77,8 +80,9 @@ func (s *Service) UntilDamaged() harness.Script {
 	}
 }
 
-// UnderOwners returns a schedule in which each fault hits all nodes, while an owner is frozen at each moment of its transaction. Without a
-// restart guard that makes two owners. It goes on until the fence has refused one.
+// UnderOwners returns a schedule in which each fault hits all nodes, while an owner is frozen at
+// each moment of its transaction. Without a restart guard that makes two owners. It goes on until
+// the fence has refused one.
 func (s *Service) UnderOwners(faults ...*harness.Fault) harness.Script {
 	return func(_ context.Context, w *harness.World) {
 		refused := func() bool { return s.witnessed()[fenceRefused].Load() > 0 }
@@ -115,8 +119,8 @@ func (s *Service) inject(f fault) {
 	require.NoError(s.w.T, s.w.Inject(step))
 }
 
-// catch freezes the owner of the hot account or the outbox again and again, until it is at that moment. It returns that process, still
-// frozen, and its locks.
+// catch freezes the owner of the hot account or the outbox again and again, until it is at that
+// moment. It returns that process, still frozen, and its locks.
 func (s *Service) catch(at moment) (in *instance, locks []string) {
 	const onlyTransaction = `
 		SELECT FROM pg_stat_activity WHERE application_name = $1 AND state <> 'idle'
@@ -143,7 +147,8 @@ func (s *Service) catch(at moment) (in *instance, locks []string) {
 
 func (s *Service) thaw(in *instance) { require.NoError(s.w.T, in.Thaw()) }
 
-// pause keeps the process frozen until all its locks have expired, and another process has the hot account.
+// pause keeps the process frozen until all its locks have expired, and another process has the hot
+// account.
 func (s *Service) pause(in *instance, _ []string) {
 	defer s.thaw(in)
 	time.Sleep(s.w.TTL)
@@ -159,7 +164,8 @@ func (s *Service) kill(in *instance, _ []string) {
 	s.awaitListening(in)
 }
 
-// deleteKeys makes two owners. It also deletes the locks' queues, in which the frozen process would delay the others beyond its deadline.
+// deleteKeys makes two owners. It also deletes the locks' queues, in which the frozen process would
+// delay the others beyond its deadline.
 func (s *Service) deleteKeys(in *instance, locks []string) {
 	defer s.thaw(in)
 	if s.delete(locks, locks) {
@@ -168,7 +174,8 @@ func (s *Service) deleteKeys(in *instance, locks []string) {
 	}
 }
 
-// awaitNextOwner returns once another process has booked on the hot account, or waits in the database for the paused one.
+// awaitNextOwner returns once another process has booked on the hot account, or waits in the
+// database for the paused one.
 func (s *Service) awaitNextOwner(paused *instance) {
 	const next = `
 		SELECT FROM entries WHERE seq > $1 AND account = $2
@@ -180,8 +187,8 @@ func (s *Service) awaitNextOwner(paused *instance) {
 	s.await("the next owner is at work", func() bool { return s.exists(next, last, hotAccount, paused.Name) })
 }
 
-// progress waits until that many transfers have an outcome, and at least a hundred more than now. After each hundred it deletes the hot
-// account's key, while its owner runs.
+// progress waits until that many transfers have an outcome, and at least a hundred more than now.
+// After each hundred it deletes the hot account's key, while its owner runs.
 func (s *Service) progress(goal int) {
 	for goal = max(goal, s.Transfers()+100); s.Transfers() < goal; {
 		next := min(goal, s.Transfers()+100)
@@ -192,7 +199,8 @@ func (s *Service) progress(goal int) {
 	}
 }
 
-// delete deletes the keys and the queues of locks on all nodes, and returns whether a majority had one.
+// delete deletes the keys and the queues of locks on all nodes, and returns whether a majority had
+// one.
 func (s *Service) delete(locks, queues []string) bool {
 	had := 0
 	for i, node := range s.w.Nodes {

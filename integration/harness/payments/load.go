@@ -22,10 +22,12 @@ import (
 
 const (
 	customers = 200
-	// patience is for one request. Without it, all clients could end up waiting for a paused process.
+	// patience is for one request. Without it, all clients could end up waiting for a paused
+	// process.
 	patience = 3 * time.Second
 
-	// Balances are small, so that many transfers are refused, and a stale read soon overdraws an account.
+	// Balances are small, so that many transfers are refused, and a stale read soon overdraws an
+	// account.
 	opening    = 100
 	maxAmount  = 60
 	hotAccount = "shop"
@@ -80,7 +82,8 @@ func (l *load) stop() {
 	l.running.Wait()
 }
 
-// client has a process of its own, so that a paused one does not collect all clients. It turns to the next for a repetition.
+// client has a process of its own, so that a paused one does not collect all clients. It turns to
+// the next for a repetition.
 func (l *load) client(id int, random *rand.Rand) {
 	for n := 0; !l.ending.Load() && l.t.Context().Err() == nil; n++ {
 		time.Sleep(l.service.Pause)

@@ -1,5 +1,6 @@
-// Package payments is a workload for the harness: four processes of examples/payments on PostgreSQL, and clients that send them transfers.
-// It brings faults that hit a process inside a transaction, and the audit of the books as a check.
+// Package payments is a workload for the harness: four processes of examples/payments on
+// PostgreSQL, and clients that send them transfers. It brings faults that hit a process inside a
+// transaction, and the audit of the books as a check.
 package payments
 
 import (
@@ -60,7 +61,8 @@ func (s *Service) Start(w *harness.World) {
 		}
 		in.Process = w.Spawn(name, func(int) *exec.Cmd {
 			in.restarts()
-			// Nobody is woken when a key is deleted. With a short wait, the next owner comes before the deadline of the last.
+			// Nobody is woken when a key is deleted. With a short wait, the next owner comes before
+			// the deadline of the last.
 			cmd := exec.Command(s.Binary, "-listen", "127.0.0.1:0", "-lock-wait", "200ms",
 				"-lock-ttl", w.TTL.String(), "-restart-guard", w.Guard.String(), "-failover", w.Failover.String())
 			cmd.Env = env
@@ -120,7 +122,8 @@ func (s *Service) exists(query string, args ...any) (found bool) {
 	return found
 }
 
-// instance is one process of the service, through all its restarts. Its name is its application_name in PostgreSQL.
+// instance is one process of the service, through all its restarts. Its name is its
+// application_name in PostgreSQL.
 type instance struct {
 	*harness.Process
 	index  int          // in the world's Processes

@@ -11,8 +11,9 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// brokenLocker breaks every promise. Each client asks only one node, and not the one that its rivals ask. Its fences are random. It reports
-// a loss half a second late. Its store checks no fences. It leaves something on the node.
+// brokenLocker breaks every promise. Each client asks only one node, and not the one that its
+// rivals ask. Its fences are random. It reports a loss half a second late. Its store checks no
+// fences. It leaves something on the node.
 type brokenLocker struct {
 	node *redis.Client
 	rec  *redlocktest.Recorder

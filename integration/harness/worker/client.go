@@ -1,5 +1,5 @@
-// Package worker is the client process of the harness's lock workload. Its goroutines take locks in every way that the library offers,
-// write to a store under them, and record all of it.
+// Package worker is the client process of the harness's lock workload. Its goroutines take locks in
+// every way that the library offers, write to a store under them, and record all of it.
 package worker
 
 import (
@@ -38,11 +38,13 @@ type Assignment struct {
 	RedsyncTimeout       time.Duration // redsync's node timeout
 
 	Workers, Resources int
-	// Held, if positive, makes the client a service: it keeps so many locks, and none of its calls should fail.
+	// Held, if positive, makes the client a service: it keeps so many locks, and none of its calls
+	// should fail.
 	Held int
 }
 
-// Command returns a command that starts this program again, as a client. The program must call Main.
+// Command returns a command that starts this program again, as a client. The program must call
+// Main.
 func (a Assignment) Command() *exec.Cmd {
 	config, _ := json.Marshal(a) // it has only strings and numbers
 	self, err := os.Executable()
@@ -57,7 +59,8 @@ type Tally struct {
 	Voting int           // how many nodes have a vote in its pool; 0 for another library
 }
 
-// Main returns at once, unless this process was started by [Assignment.Command]. Then it works as a client, and exits.
+// Main returns at once, unless this process was started by [Assignment.Command]. Then it works as a
+// client, and exits.
 func Main() {
 	config := os.Getenv(assignmentEnv)
 	if config == "" {
@@ -70,7 +73,8 @@ func Main() {
 	os.Exit(0)
 }
 
-// client is the main function of a client process. It works until SIGTERM, then gives back everything and ends.
+// client is the main function of a client process. It works until SIGTERM, then gives back
+// everything and ends.
 func client(config string) error {
 	var a Assignment
 	if err := json.Unmarshal([]byte(config), &a); err != nil {
@@ -107,8 +111,8 @@ func client(config string) error {
 		working.Go(func() { c.keep(ctx, fmt.Sprintf("held:%s:%d", a.Name, i)) })
 	}
 	working.Wait()
-	// close records that this client has ended. While servers are away, it cannot give back all keys. These expire; if
-	// one does not, the harness finds it on the servers.
+	// close records that this client has ended. While servers are away, it cannot give back all
+	// keys. These expire; if one does not, the harness finds it on the servers.
 	_ = lock.close()
 	done()
 	measuring.Wait()

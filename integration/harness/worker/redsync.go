@@ -15,10 +15,11 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// redsyncLocker uses github.com/go-redsync/redsync as a careful reader of its documentation would. All settings are its
-// defaults, except the node timeout, which is ours: its own is a twentieth of the TTL. Contexts really end calls.
-// Extend comes at a third of the TTL, and again soon if it fails. Before each write, Until is compared with the clock,
-// because Valid is deprecated in favour of that.
+// redsyncLocker uses github.com/go-redsync/redsync as a careful reader of its documentation would.
+// All settings are its defaults, except the node timeout, which is ours: its own is a twentieth of
+// the TTL. Contexts really end calls. Extend comes at a third of the TTL, and again soon if it
+// fails. Before each write, Until is compared with the clock, because Valid is deprecated in favour
+// of that.
 type redsyncLocker struct {
 	rs      *redsync.Redsync
 	clients []redis.UniversalClient
@@ -110,7 +111,8 @@ func (h *redsyncHold) add(r redlocktest.Record) {
 	h.l.rec.Add(r)
 }
 
-// keep extends the lock every third of the TTL, and again soon after a failure, until the lock has expired.
+// keep extends the lock every third of the TTL, and again soon after a failure, until the lock has
+// expired.
 func (h *redsyncHold) keep() {
 	for {
 		h.mu.Lock()

@@ -11,12 +11,14 @@ import (
 // RedsyncClient is a recorded client of redsync, for workloads in the harness's own process.
 type RedsyncClient struct{ locker *redsyncLocker }
 
-// NewRedsyncClient returns a client with redsync's own timeout, a twentieth of the TTL. Its keys begin with prefix.
+// NewRedsyncClient returns a client with redsync's own timeout, a twentieth of the TTL. Its keys
+// begin with prefix.
 func NewRedsyncClient(conns []redis.UniversalClient, rec *redlocktest.Recorder, prefix string, ttl time.Duration) RedsyncClient {
 	return RedsyncClient{redsyncOn(conns, rec, prefix, ttl, ttl/20)}
 }
 
-// Try asks for a resource once. If it gets the lock, it calls work and extends the lock until that returns.
+// Try asks for a resource once. If it gets the lock, it calls work and extends the lock until that
+// returns.
 func (c RedsyncClient) Try(ctx context.Context, resource string, work func()) error {
 	return c.do(ctx, plan{resources: []string{resource}, try: true}, work)
 }

@@ -10,7 +10,8 @@ import (
 // beat is the time between the calls of a service's worker.
 const beat = 250 * time.Millisecond
 
-// serve waits for a resource on every beat of the wall clock, until ctx ends. All processes share that clock, so their calls are simultaneous.
+// serve waits for a resource on every beat of the wall clock, until ctx ends. All processes share
+// that clock, so their calls are simultaneous.
 func (c *worker) serve(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		c.do(ctx, rng, plan{resources: []string{c.resource(rng)}, patience: 3 * c.a.TTL, hold: beat / 10})

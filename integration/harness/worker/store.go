@@ -14,8 +14,9 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// fencedStore is a counter for each resource. It follows the recipe of package fenced: claim the record and read it,
-// add one, write it. These are two steps, so that an update would be lost if the fences did not prevent it.
+// fencedStore is a counter for each resource. It follows the recipe of package fenced: claim the
+// record and read it, add one, write it. These are two steps, so that an update would be lost if
+// the fences did not prevent it.
 type fencedStore struct{ c *redis.Client }
 
 func (s fencedStore) Increment(ctx context.Context, resource string, fence uint64) (int64, error) {
@@ -47,8 +48,8 @@ func (s plainStore) Increment(ctx context.Context, resource string, _ uint64) (i
 	return value, s.c.HSet(ctx, resource, "value", value).Err()
 }
 
-// named makes nodes have the same names for all clients. Their addresses differ, because each client reaches them by
-// its own proxies.
+// named makes nodes have the same names for all clients. Their addresses differ, because each
+// client reaches them by its own proxies.
 func named(o redlock.Observer, urls []string) redlock.Observer {
 	names := map[string]string{}
 	for i, u := range urls {

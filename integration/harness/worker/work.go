@@ -33,7 +33,8 @@ func (c *worker) run(ctx context.Context, rng *rand.Rand) {
 	}
 }
 
-// probe repeatedly takes a lock that nobody else wants. It succeeds whenever locks are available at all.
+// probe repeatedly takes a lock that nobody else wants. It succeeds whenever locks are available at
+// all.
 func (c *worker) probe(ctx context.Context, rng *rand.Rand) {
 	p := plan{resources: []string{judge.ProbePrefix + c.a.Name}, try: true, patience: c.a.TTL, hold: time.Millisecond}
 	for ctx.Err() == nil {

@@ -1,13 +1,15 @@
-// Command exact makes simulations repeatable to the bit. Go leaves a few things to chance: a select among ready cases, timers that fire at
-// one moment, maps, math/rand, and slices of real time. The order of runnable goroutines also depends on how many turns any goroutine has
-// had since the process began. exact writes copies of the runtime's files in which a bubble of testing/synctest has a generator and a run
-// queue of its own, and a goroutine keeps its turn; and an overlay for go build that puts them in place. With one processor and no garbage
-// collection, a bubble then depends neither on the machine's load nor on the bubbles before it.
+// Command exact makes simulations repeatable to the bit. Go leaves a few things to chance: a select
+// among ready cases, timers that fire at one moment, maps, math/rand, and slices of real time. The
+// order of runnable goroutines also depends on how many turns any goroutine has had since the
+// process began. exact writes copies of the runtime's files in which a bubble of testing/synctest
+// has a generator and a run queue of its own, and a goroutine keeps its turn; and an overlay for go
+// build that puts them in place. With one processor and no garbage collection, a bubble then
+// depends neither on the machine's load nor on the bubbles before it.
 //
 //	go test -overlay "$(go run ./sim/exact DIR)" ./sim
 //
-// Where the runtime is not the one that it knows, it says so and the overlay is empty: a seed is then repeated nearly, but
-// not to the bit.
+// Where the runtime is not the one that it knows, it says so and the overlay is empty: a seed is
+// then repeated nearly, but not to the bit.
 package main
 
 import (
@@ -34,7 +36,8 @@ var changes = []change{
 	before("runtime/synctest.go", "	total   int // total goroutines\n", "	chance  uint64\n"),
 	before("runtime/synctest.go", "// changegstatus is called when", bubble+"\n"),
 
-	// Chance. Maps go by the time and draw nothing, because a cache makes its maps only in the first bubble that needs them.
+	// Chance. Maps go by the time and draw nothing, because a cache makes its maps only in the
+	// first bubble that needs them.
 	before("runtime/rand.go", "	mp := getg().m\n	c := &mp.chacha8\n", "	if bubble := getg().bubble; bubble != nil {\n		return mix64(uint64(bubble.now))\n	}\n"),
 	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
 	{"runtime/select.go", "j := cheaprandn(uint32(norder + 1))", "j := uint32(draw() % uint64(norder+1))"},

@@ -25,7 +25,8 @@ func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 	const quick = "--ttl 6s --grace 100ms"
 	logs := map[string]*logFile{"b": host("b", quick, `standby for "k": the leader is "a"`), "c": host("c", quick, `the leader is "a"`)}
 
-	// 1. The leader changes. A standby makes another attempt once it has subscribed, and then none while it stays in the queue.
+	// 1. The leader changes. A standby makes another attempt once it has subscribed, and then none
+	// while it stays in the queue.
 	moreRounds(t, ns.Node(0), 8)
 	ws.next().exit(3)
 	a.await(`no longer leading "k": the command has ended \(it exited with 3\)`)
@@ -67,7 +68,8 @@ func TestAStoppedJobIsWarnedOf(t *testing.T) {
 	}
 }
 
-// The nodes return during the grace, so the lock lasts, and nothing kills a command that ignores its TERM.
+// The nodes return during the grace, so the lock lasts, and nothing kills a command that ignores
+// its TERM.
 func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 	t.Parallel()
 	log, toLog := toLogFile(t)
@@ -84,7 +86,8 @@ func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 	require.NotContains(t, log.text(), "ctx")
 }
 
-// The watcher learns of a renewal a little later. If redlock is stopped in between, its job is killed under a lock that has had no grace.
+// The watcher learns of a renewal a little later. If redlock is stopped in between, its job is
+// killed under a lock that has had no grace.
 func TestALeaderCampaignsAgainAfterItsWatcherKilledTheJobEarly(t *testing.T) {
 	t.Parallel()
 	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 4s --grace 100ms", "probe", "leader"))

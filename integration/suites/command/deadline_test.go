@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// With this TTL, a renewal has 3 s to succeed. Otherwise the job gets TERM 3 s before the deadline, and KILL 1 s before it. A busy machine
-// does not use up these margins.
+// With this TTL, a renewal has 3 s to succeed. Otherwise the job gets TERM 3 s before the deadline,
+// and KILL 1 s before it. A busy machine does not use up these margins.
 const (
 	shortTTL = 9 * time.Second
 	validity = shortTTL * 99 / 100
@@ -25,7 +25,8 @@ const (
 
 var withShortTTL = " --ttl " + shortTTL.String()
 
-// freezeMajority freezes three of five nodes and returns a time at which no lock of shortTTL on them can still be valid.
+// freezeMajority freezes three of five nodes and returns a time at which no lock of shortTTL on
+// them can still be valid.
 func freezeMajority(ns *redlocktest.Nodes) time.Time {
 	for i := range 3 {
 		ns.Node(i).Freeze()

@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inside runs a command under a lock, and in it another one under another lock. Flags may have keys.
+// inside runs a command under a lock, and in it another one under another lock. Flags may have
+// keys.
 func inside(t *testing.T, ns *redlocktest.Nodes, outer, inner string) *clitest.Process {
 	t.Helper()
 	file := clitest.TempFile(t, ns.URLs()...)

@@ -73,7 +73,8 @@ func TestInitThatRefusesChangesNothing(t *testing.T) {
 	require.Contains(t, errs, cli.EnvNodes)
 }
 
-// Node 3 has lost its data, and its clients use three nodes. If init marked it alone, it would vote although it has forgotten their locks.
+// Node 3 has lost its data, and its clients use three nodes. If init marked it alone, it would vote
+// although it has forgotten their locks.
 func TestInitRefusesASingleNodeOfAKeyspaceInUse(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	tryOnce(t, ns, "").RequireExit(cli.ExitOK)

@@ -72,7 +72,8 @@ func TestEveryProcessGroupOfTheJobEndsByTheDeadline(t *testing.T) {
 	})
 }
 
-// The job has a daemon, and redlock has inherited a child, whose own child becomes an orphan while the job runs.
+// The job has a daemon, and redlock has inherited a child, whose own child becomes an orphan while
+// the job runs.
 func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
 		for name, end := range map[string]func(r *clitest.Process, command *probe){
@@ -190,7 +191,8 @@ func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
 	renewed.RequireExit(cli.ExitOK)
 }
 
-// In some containers the first process never waits for the dead processes that it inherits. Here, this test is that process.
+// In some containers the first process never waits for the dead processes that it inherits. Here,
+// this test is that process.
 func TestTheGroupEndsIfNobodyWaitsForItsDeadProcesses(t *testing.T) {
 	require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 	defer func() { require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)) }()

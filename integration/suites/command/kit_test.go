@@ -32,7 +32,8 @@ func underLock(flags string, child ...string) []string {
 	return append(append(args, "--", os.Args[0], asChild), child...)
 }
 
-// shellJob builds redlock's arguments for a script, in which $P starts a probe. timeout in front of it makes a process group.
+// shellJob builds redlock's arguments for a script, in which $P starts a probe. timeout in front of
+// it makes a process group.
 func shellJob(args, script string) []string {
 	return append(strings.Fields(args), "--", "sh", "-c", expandProbe(script), os.Args[0])
 }
@@ -54,7 +55,8 @@ func awaitKey(t *testing.T, n *redlocktest.Node, key string) {
 	require.Eventually(t, func() bool { _, has := n.Get(key); return has }, clitest.Patience, time.Millisecond, "the node never got the key")
 }
 
-// requireFree waits until no node has these keys. Unlock returns after a majority has released them.
+// requireFree waits until no node has these keys. Unlock returns after a majority has released
+// them.
 func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
 	require.Eventually(t, func() bool {

@@ -70,7 +70,8 @@ func TestALossSinceTheLastRenewalIsReported(t *testing.T) {
 	}
 }
 
-// Best effort promises no exclusion once a server has lost its data, so KILL at once would only cost the job its clean-up.
+// Best effort promises no exclusion once a server has lost its data, so KILL at once would only
+// cost the job its clean-up.
 func TestWithoutAGuardAJobWhoseLockIsGoneGetsItsGrace(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
 		ns, ws := clitest.EmptyNodes(t, 1), startProbes(t)

@@ -194,7 +194,8 @@ func TestBothPasswordsOfASentinelURLAreReadAgain(t *testing.T) {
 	requireLocks(t, pool, "b")
 }
 
-// behindTLS puts a TLS server in front of each node. It wants clients to have the given certificate, and returns the URLs.
+// behindTLS puts a TLS server in front of each node. It wants clients to have the given
+// certificate, and returns the URLs.
 func behindTLS(t *testing.T, ns *redlocktest.Nodes, own, client cli.TLSFiles) string {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(own.Cert, own.Key)

@@ -109,7 +109,8 @@ func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
 	}
 }
 
-// An operator ends the hold, and repeats the line of the crontab before the nodes have freed the lock.
+// An operator ends the hold, and repeats the line of the crontab before the nodes have freed the
+// lock.
 func TestARunThatComesTooSoonAfterAReleaseSaysSo(t *testing.T) {
 	t.Parallel()
 	ns, line := redlocktest.Start(t, 1), clitest.RunTrue("-E 0 --once 23h k")

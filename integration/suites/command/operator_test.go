@@ -20,7 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// look runs one of the commands for operators, and requires an exit code. It fails the test if a lock's token is on the screen.
+// look runs one of the commands for operators, and requires an exit code. It fails the test if a
+// lock's token is on the screen.
 func look(t *testing.T, ns *redlocktest.Nodes, held *redlock.Lock, code int, args ...string) (out, errs string) {
 	t.Helper()
 	out, errs = clitest.Execute(t, code, append(args, "--nodes", clitest.List(ns))...)

@@ -55,8 +55,9 @@ func childMain(args []string) int {
 	return 0
 }
 
-// probeMain runs in a process that reports each signal to the test. The test also sees when the process ends. The arguments are its role,
-// "stubborn" if no signal may end it, and the role of a child that it starts in the same way.
+// probeMain runs in a process that reports each signal to the test. The test also sees when the
+// process ends. The arguments are its role, "stubborn" if no signal may end it, and the role of a
+// child that it starts in the same way.
 func probeMain(args []string) int {
 	stubborn := len(args) > 1 && args[1] == "stubborn"
 	signals := make(chan os.Signal, 16)

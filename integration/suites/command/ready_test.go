@@ -56,7 +56,8 @@ func TestReadyRefusesBadArgumentsBeforeItChangesANode(t *testing.T) {
 	require.Zero(t, ns.Node(0).Client().Exists(t.Context(), stateKey).Val())
 }
 
-// With --nodes in place of --node, a restarted server would get a keyspace of its own, and a vote in it.
+// With --nodes in place of --node, a restarted server would get a keyspace of its own, and a vote
+// in it.
 func TestReadyRefusesOneOfTheEnvironmentsNodesAsTheWholeList(t *testing.T) {
 	ns := clitest.EmptyNodes(t, 3)
 	t.Setenv(cli.EnvNodes, clitest.List(ns))

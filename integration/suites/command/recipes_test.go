@@ -62,7 +62,8 @@ func (s *site) waitForLog(want string) {
 	require.Eventually(s.t, func() bool { return s.log() == want }, clitest.Patience, 10*time.Millisecond, "the log has %q", s.log())
 }
 
-// requireOnce starts a short job on three hosts, the last one when the job has ended. One runs it, and all are content.
+// requireOnce starts a short job on three hosts, the last one when the job has ended. One runs it,
+// and all are content.
 func (s *site) requireOnce(line string) {
 	s.t.Helper()
 	hosts := []*clitest.Process{s.host(line), s.host(line)}
@@ -149,7 +150,8 @@ func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 	}
 }
 
-// The test does what the kubelet does in a rollout. The worker's task, a child, lasts until the worker has got TERM.
+// The test does what the kubelet does in a rollout. The worker's task, a child, lasts until the
+// worker has got TERM.
 func TestTheRecipeForADeploymentRollsOutAndCutsNoTask(t *testing.T) {
 	var deployment struct {
 		Spec struct{ Template podTemplate }

@@ -40,7 +40,8 @@ func TestReleaseFreesALongKeyWithinTheGuard(t *testing.T) {
 	}
 }
 
-// Without a guard, a holder may trust a key for any time. Only its own word tells a hold from a lease.
+// Without a guard, a holder may trust a key for any time. Only its own word tells a hold from a
+// lease.
 func TestWithoutAGuardReleaseShortensAHoldButNoLease(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	pool, err := redlock.Open(ns.URLs(), redlock.WithRestartGuard(0), redlock.WithQuorum(redlock.All), redlock.WithNodeTimeout(5*time.Second))

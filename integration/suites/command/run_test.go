@@ -172,7 +172,8 @@ func TestAWaitThatWasTooShortIsReportedOnce(t *testing.T) {
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), "\n"), r.Stderr.String())
 }
 
-// The test needs root to make such a file. The file belongs to a user without rights, so it is harmless.
+// The test needs root to make such a file. The file belongs to a user without rights, so it is
+// harmless.
 func TestAProgramThatChangesItsUserIsWarnedOf(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make a program that runs as another user")

@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireSpared fails if a process has ended or got a signal. It hears WINCH after those that are pending, which have lower numbers.
+// requireSpared fails if a process has ended or got a signal. It hears WINCH after those that are
+// pending, which have lower numbers.
 func requireSpared(t *testing.T, w *probe) {
 	t.Helper()
 	require.NoError(t, syscall.Kill(w.pid, syscall.SIGWINCH), "%s was ended", w.role)

@@ -31,7 +31,8 @@ type team struct {
 
 const teamPassword = "hun%ter2"
 
-// newTeam starts the servers. They need a password, grant only the manual's ACL permissions, and forget everything when they are stopped.
+// newTeam starts the servers. They need a password, grant only the manual's ACL permissions, and
+// forget everything when they are stopped.
 func newTeam(t *testing.T) *team {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {
@@ -237,7 +238,8 @@ func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
 	}
 }
 
-// A master that Sentinels have replaced may serve for longer than a TTL. The loss at its end has a cause.
+// A master that Sentinels have replaced may serve for longer than a TTL. The loss at its end has a
+// cause.
 func TestAFailoverExplainsALateLoss(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

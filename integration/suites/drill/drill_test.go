@@ -26,7 +26,8 @@ func launch(t *testing.T, line string, more ...string) *clitest.Process {
 	return clitest.Launch(t, nil, append(strings.Fields("drill "+line), more...))
 }
 
-// play runs a drill in this process, with an option for its pools. It requires an exit code, and returns the output.
+// play runs a drill in this process, with an option for its pools. It requires an exit code, and
+// returns the output.
 func play(t *testing.T, code int, opt redlock.Option, line string) string {
 	t.Helper()
 	var out, errs strings.Builder

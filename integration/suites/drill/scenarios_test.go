@@ -82,7 +82,8 @@ func testReportOf(t *testing.T, path string) {
 	clitest.Execute(t, cli.ExitUsage, "report", "-o", out, paths[0]+".no")
 }
 
-// Without the restart guard, two clients get the lock. The scenario's own promise and the check of the history must both find that.
+// Without the restart guard, two clients get the lock. The scenario's own promise and the check of
+// the history must both find that.
 func TestTheDrillFindsALockWithoutARestartGuard(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]string{

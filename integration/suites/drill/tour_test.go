@@ -38,7 +38,8 @@ func TestTheDrillKeepsItsPromises(t *testing.T) {
 		require.GreaterOrEqual(t, i, 0, "%q is missing after:\n%s", said, out[:at])
 		at += i
 	}
-	// A renewal has failed once three nodes have, which may be before the others grant it. So only the reasons are certain.
+	// A renewal has failed once three nodes have, which may be before the others grant it. So only
+	// the reasons are certain.
 	_, reasons, _ := strings.Cut(out, "not extended")
 	reasons, _, _ = strings.Cut(reasons, "client B tries")
 	require.Contains(t, reasons, "node 4: no answer within")

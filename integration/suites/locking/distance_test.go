@@ -161,7 +161,8 @@ func TestDistantServersThatAllRestartKeepEveryKindOfLock(t *testing.T) {
 	r.Do(All, "DEL", "lock:h")
 }
 
-// A job on distant servers has every option for the wait and the work. Its pool is new, its caller hangs up, and it reaches its time limit.
+// A job on distant servers has every option for the wait and the work. Its pool is new, its caller
+// hangs up, and it reaches its time limit.
 func TestAJobWithAllOptionsRunsOnceOnDistantServers(t *testing.T) {
 	r := NewRig(t, Timed)
 	const once, limit, grace = 22 * time.Hour, 4 * time.Second, 3 * time.Second

@@ -51,8 +51,8 @@ func TestAStoreThatChecksTheFenceRefusesTheOldHolder(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "1", read)
 
-	// 3. The old holder continues with a write that it had already begun. The write comes too late, even though
-	// the new holder has not written yet.
+	// 3. The old holder continues with a write that it had already begun. The write comes too late,
+	// even though the new holder has not written yet.
 	old.tell("write " + at + " 666")
 	old.thaw()
 	late := old.hear()
@@ -67,8 +67,8 @@ func TestAStoreThatChecksTheFenceRefusesTheOldHolder(t *testing.T) {
 	require.NoError(t, l.Unlock(bg))
 }
 
-// register is a list on a separate server. Each owner adds its name and fence while it has the lock, so the list's
-// order is the order of ownership.
+// register is a list on a separate server. Each owner adds its name and fence while it has the
+// lock, so the list's order is the order of ownership.
 const register = "fences"
 
 // contest is a key beside the register. The holders go on for as long as it exists.
@@ -118,9 +118,10 @@ func counter(r *Rig, i int) uint64 {
 	return n
 }
 
-// Three processes pass a lock around. The servers' counters begin an hour ahead of the clocks, so the fences that the
-// processes propose are useless. Only the counters keep the order, whichever server forgets them. There is no guard, so
-// a server that forgot votes at once, without the counters of the others.
+// Three processes pass a lock around. The servers' counters begin an hour ahead of the clocks, so
+// the fences that the processes propose are useless. Only the counters keep the order, whichever
+// server forgets them. There is no guard, so a server that forgot votes at once, without the
+// counters of the others.
 func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Slow)
 	const ttl, between = 5 * time.Second, 60 // so many owners follow each fault
@@ -137,8 +138,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		holders = append(holders, h)
 	}
 
-	// A server that keeps its data may restart at any time. One that forgets restarts only while the lock is on all
-	// five, and the next one waits until this one is up to date again.
+	// A server that keeps its data may restart at any time. One that forgets restarts only while
+	// the lock is on all five, and the next one waits until this one is up to date again.
 	owners := func() int { return int(list.Client().LLen(bg, register).Val()) }
 	faults := 0
 	forget := func(how func(i int)) {
@@ -180,7 +181,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 			t.Fatal("a holder does not end")
 		}
 	}
-	// This comes before the holders are killed: they may still owe a release to the server that has restarted last.
+	// This comes before the holders are killed: they may still owe a release to the server that has
+	// restarted last.
 	r.Gone()
 
 	entries := list.Client().LRange(bg, register, 0, -1).Val()
@@ -189,7 +191,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	t.Logf("%d owners, %d of them after another process, %d faults", len(entries), handovers, faults)
 }
 
-// requireRising checks a register's fences, and counts how often the owner was another process than before.
+// requireRising checks a register's fences, and counts how often the owner was another process than
+// before.
 func requireRising(t *testing.T, entries []string, above uint64) (handovers int) {
 	t.Helper()
 	before := ""

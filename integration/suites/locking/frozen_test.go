@@ -155,7 +155,8 @@ func TestALossIsToldInTimeUnderACPUQuota(t *testing.T) { // 10 % of a CPU
 	require.False(t, got.Revived)
 }
 
-// tillLost calls Valid until it returns false. It fails the test if Valid returns true after the deadline.
+// tillLost calls Valid until it returns false. It fails the test if Valid returns true after the
+// deadline.
 func tillLost(t *testing.T, l *redlock.Lock) {
 	for until, asked := Deadline(l, time.Time{}), time.Now(); l.Valid(); asked = time.Now() {
 		until = Deadline(l, until)

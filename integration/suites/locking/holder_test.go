@@ -20,8 +20,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A holder is a separate process with one pool, so that a test can freeze it. It is this test binary, started again. It
-// reads commands from its standard input, one per line, and answers each with a report.
+// A holder is a separate process with one pool, so that a test can freeze it. It is this test
+// binary, started again. It reads commands from its standard input, one per line, and answers each
+// with a report.
 
 const (
 	holderEnv        = "REDLOCK_TEST_HOLDER" // the URLs, separated by spaces
@@ -54,7 +55,8 @@ type report struct {
 	Calls  int           // of Valid so far
 	Wrong  time.Duration // the longest time after the deadline at which Valid was still true
 	Frozen time.Duration // the longest time between two calls of Valid
-	// Revived means that Valid was true after such a gap longer than the TTL, or after it had been false.
+	// Revived means that Valid was true after such a gap longer than the TTL, or after it had been
+	// false.
 	Revived bool
 	Freed   time.Time     // when the release began
 	Told    bool          // the loss of another lock was reported; nobody calls Valid on that one
@@ -203,7 +205,8 @@ type process struct {
 	answers chan report
 }
 
-// startHolder starts a holder on the given nodes and connects it to all of them. It is killed at the end of the test.
+// startHolder starts a holder on the given nodes and connects it to all of them. It is killed at
+// the end of the test.
 func startHolder(t *testing.T, r *Rig, urls []string, ttl time.Duration) *process {
 	t.Helper()
 	r.InitOnce()

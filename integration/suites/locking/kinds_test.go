@@ -36,8 +36,8 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 	}
 }
 
-// A message that comes to four workers at once, over a network that loses replies, with one node away. ROUNDS=800 plays it for
-// longer. Those who come too late know so after a second.
+// A message that comes to four workers at once, over a network that loses replies, with one node
+// away. ROUNDS=800 plays it for longer. Those who come too late know so after a second.
 func TestOneOfSeveralAdoptersGetsTheLockEachTime(t *testing.T) {
 	r := NewRig(t, Slow)
 	rounds, _ := strconv.Atoi(os.Getenv("ROUNDS"))

@@ -36,8 +36,8 @@ func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 
 	assert.LessOrEqual(timing.Sensitive(t), ratio, 3.0, "the callers are slowed")
 }
 
-// load makes callers lock and unlock ten times a second, each on its own resource. It returns the 99th percentile of
-// Lock + Unlock and the largest number of goroutines.
+// load makes callers lock and unlock ten times a second, each on its own resource. It returns the
+// 99th percentile of Lock + Unlock and the largest number of goroutines.
 func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, goroutines int) {
 	t.Helper()
 	var mu sync.Mutex
@@ -84,7 +84,8 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 	)
 	require.NoError(t, MustLock(t, r.PoolOf(urls)).Unlock(bg))
 
-	// One URL uses TLS, but its server does not. One pool needs every node, so that its error names each of them.
+	// One URL uses TLS, but its server does not. One pool needs every node, so that its error names
+	// each of them.
 	urls = append(urls, "rediss://"+r.Server(3).Addr())
 	urls = slices.Delete(urls, 3, 4)
 	// The pool has a keyspace of its own.

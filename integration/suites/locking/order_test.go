@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inTurn makes calls of the pools wait in order behind a lock, and returns the average time of a handover.
+// inTurn makes calls of the pools wait in order behind a lock, and returns the average time of a
+// handover.
 func inTurn(t *testing.T, pools ...*redlock.Pool) time.Duration {
 	t.Helper()
 	const n = 12
@@ -149,7 +150,8 @@ func TestWaitingInOrderGoesByTheNodesClocks(t *testing.T) {
 	later.Takes(l, OnePoll+Slack) // it may not have been told: it came just before
 }
 
-// Five processes with many callers each ask hardly more than if each lock were free, and nobody starves.
+// Five processes with many callers each ask hardly more than if each lock were free, and nobody
+// starves.
 func TestWaitingCostsHardlyMoreThanNotWaiting(t *testing.T) {
 	r := NewRig(t, Timed)
 	const callers, each = 200, 3

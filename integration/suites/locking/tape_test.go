@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// tape taps a relay. It records the requests to its server, so that a test can send them again. It knows the connections that
-// subscribe, and can cut them.
+// tape taps a relay. It records the requests to its server, so that a test can send them again. It
+// knows the connections that subscribe, and can cut them.
 type tape struct {
 	mu    sync.Mutex // guards the field below
 	links []*taped
@@ -33,7 +33,8 @@ type taped struct {
 	ended     bool
 }
 
-// subscribers returns the connections that have not ended and whose subscriptions the server has confirmed.
+// subscribers returns the connections that have not ended and whose subscriptions the server has
+// confirmed.
 func (tp *tape) subscribers() (all []*taped) {
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
@@ -125,8 +126,8 @@ func (tp *tape) of(token string) (calls [][]any) {
 	return calls
 }
 
-// creates returns whether a script call for one key may create that key: evalsha, digest, 2, key, state, 1, counter,
-// marker, last second, request.
+// creates returns whether a script call for one key may create that key: evalsha, digest, 2, key,
+// state, 1, counter, marker, last second, request.
 func creates(call []any) bool { return call[5] == "1" }
 
 // lastSecond returns the last second at which such a call may be applied.

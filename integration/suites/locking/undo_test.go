@@ -19,7 +19,8 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 	const ttl = 2 * time.Second
 	tapes, urls := behindTapes(t, r)
 	p, rival := r.WarmPoolOf(urls, redlock.WithTTL(ttl)), r.WarmPool(redlock.WithTTL(ttl))
-	// replay sends again what was sent for a token, or only what may create a key, and returns the replies.
+	// replay sends again what was sent for a token, or only what may create a key, and returns the
+	// replies.
 	replay := func(token string, creating bool) (replies []any) {
 		for i, tape := range tapes {
 			for _, call := range tape.of(token) {
@@ -95,7 +96,8 @@ func TestUnlockDuringCloseLeavesNothing(t *testing.T) {
 	}
 }
 
-// soleAnswer returns the answer in the script's reply to one request. If all went as asked, that reply is the server's time alone.
+// soleAnswer returns the answer in the script's reply to one request. If all went as asked, that
+// reply is the server's time alone.
 func soleAnswer(reply any) any {
 	if micros, ok := reply.(int64); ok {
 		return min(micros, 1)

@@ -50,7 +50,8 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 	require.EqualValues(t, 1, r.Server(1).Client().Del(bg, "lock:a").Val())
 	r.AwaitOwners(l, 5)
 
-	// 3. A majority is frozen: the failed acquire is undone, and forgotten scripts are loaded again.
+	// 3. A majority is frozen: the failed acquire is undone, and forgotten scripts are loaded
+	// again.
 	r.Freeze(0, 1, 2)
 	RequireNoQuorum(t, rival, "undone")
 	r.Thaw(0, 1, 2)
@@ -119,9 +120,9 @@ func TestEachRightIsNeeded(t *testing.T) {
 	}
 }
 
-// Without the rights that only waiting needs, locks are still released, and waiting calls poll now and then. One
-// warning per server names the missing right. The servers log each refusal: the library tries each missing right, and
-// nothing else.
+// Without the rights that only waiting needs, locks are still released, and waiting calls poll now
+// and then. One warning per server names the missing right. The servers log each refusal: the
+// library tries each missing right, and nothing else.
 func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 	for _, right := range append(strings.Fields(WaitingCommands), LeastChannels, QueueCommands, "") {
 		t.Run("without "+right, func(t *testing.T) {
@@ -197,7 +198,8 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 	}
 }
 
-// complaint uses all functions of a pool in turn. At the first error of a server it returns each node's reason.
+// complaint uses all functions of a pool in turn. At the first error of a server it returns each
+// node's reason.
 func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 	var l *redlock.Lock
 	for _, step := range []func() error{
@@ -231,7 +233,8 @@ func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 // awaitsItsVote matches the reason of a node during its wait, and in the moment after it.
 var awaitsItsVote = regexp.MustCompile("no vote|about to vote")
 
-// deniedInAScript matches the refusal of a command within a script: as we word it, as Redis up to 7.0 does, and as later ones and Valkey do.
+// deniedInAScript matches the refusal of a command within a script: as we word it, as Redis up to
+// 7.0 does, and as later ones and Valkey do.
 const deniedInAScript = "NOPERM|can't run this command|ACL failure in script"
 
 func TestADatabaseAndAClientNameNeedARightMore(t *testing.T) {

@@ -175,7 +175,8 @@ func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 	}
 }
 
-// This test and the next check the claims of docs/migration.md about two libraries that lock the same names.
+// This test and the next check the claims of docs/migration.md about two libraries that lock the
+// same names.
 func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 	r := NewRig(t, Processes)
 	startOver := func(p *redlock.Pool) { // so that the next pool may have other settings
@@ -198,7 +199,8 @@ func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 	alone := r.PoolOn([]*redis.Client{one}, redlock.WithKeyPrefix(""))
 	RequireHeld(t, alone, "a")
 
-	// 3. Nobody sends a message when the other library releases the lock. A waiting call finds out by its poll.
+	// 3. Nobody sends a message when the other library releases the lock. A waiting call finds out
+	// by its poll.
 	time.AfterFunc(100*time.Millisecond, func() { one.Del(bg, "a") })
 	Within(t, 2*time.Second, "Lock", func() { require.NoError(t, MustLock(t, alone).Unlock(bg)) })
 }

@@ -1,2 +1,3 @@
-// Package operations tests what an operator meets on real servers: permissions, TLS, server errors, other clients, inspection and drills.
+// Package operations tests what an operator meets on real servers: permissions, TLS, server errors,
+// other clients, inspection and drills.
 package operations

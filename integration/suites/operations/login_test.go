@@ -17,7 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// overTLS makes the servers speak TLS too, and returns their certificate and their addresses for that.
+// overTLS makes the servers speak TLS too, and returns their certificate and their addresses for
+// that.
 func overTLS(t *testing.T, r *Rig, clientCertificates string) (cert servers.Certificate, addrs []string) {
 	if r.Server(0).RedisVersion() < 602 {
 		servers.Differs(t, "TLS was not tested, as it cannot be turned on in a running server")
@@ -99,7 +100,8 @@ func TestAServersCertificateIsChecked(t *testing.T) {
 	require.NoError(t, MustLock(t, p).Unlock(bg))
 	Eventually(t, "it says why", func() error { return Contains(p.Stats().Nodes[0].Down, "certificate") })
 
-	// 2. With a URL alone the system's authorities decide, and none of them signed it. Reading them may outlast a node timeout.
+	// 2. With a URL alone the system's authorities decide, and none of them signed it. Reading them
+	// may outlast a node timeout.
 	p = r.PoolOf([]string{"rediss://" + addrs[0]})
 	Eventually(t, "it says why", func() error { return Contains(RequireNoQuorum(t, p, "a").Error(), "certificate") })
 }

@@ -48,7 +48,8 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 	}
 }
 
-// survive takes a pool through the trouble. While a majority has it, each node may get a pipeline once per interval.
+// survive takes a pool through the trouble. While a majority has it, each node may get a pipeline
+// once per interval.
 func (tr trouble) survive(t *testing.T, r *Rig, p *redlock.Pool, name string, interval time.Duration) {
 	if name == "NOREPLICAS" {
 		r.Server(0).NeedsMinReplicas(t)
@@ -64,7 +65,8 @@ func (tr trouble) survive(t *testing.T, r *Rig, p *redlock.Pool, name string, in
 	Succeeds(t, held.Unlock(bg))
 	awaitReleases(t, p)
 
-	// 2. A majority has it: there is no quorum, the error names the reasons, and no request is repeated all the time.
+	// 2. A majority has it: there is no quorum, the error names the reasons, and no request is
+	// repeated all the time.
 	endThird := tr.on(t, r, 0)
 	if name == "NOPERM of info" { // checked every ten seconds, and with each connection
 		Succeeds(t, MustLock(t, p).Unlock(bg))
@@ -122,7 +124,8 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 	}
 }
 
-// Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
+// Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard
+// has one.
 func TestALoadingServerSaysSo(t *testing.T) {
 	r := NewRig(t, Timed) // with a longer node timeout, a call outlasts the loading
 	// A call waits a second for its node, and one must end while the server loads.
@@ -149,7 +152,8 @@ func TestALoadingServerSaysSo(t *testing.T) {
 	Warm(t, p)
 }
 
-// Without a guard only the replies to requests tell. TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote has one.
+// Without a guard only the replies to requests tell.
+// TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote has one.
 func TestAClusterNodeSaysSo(t *testing.T) {
 	r := NewRig(t)
 	cluster := r.Another(servers.WithArgs("--cluster-enabled", "yes"))

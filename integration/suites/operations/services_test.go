@@ -47,7 +47,8 @@ func TestEveryKindOfLockWorksOnAServiceOrSaysWhyNot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, addr := s.start(t)
-			// t.Parallel would run only as many at once as there are processors, and most of them wait.
+			// t.Parallel would run only as many at once as there are processors, and most of them
+			// wait.
 			var kinds sync.WaitGroup
 			for kind, use := range kindsOfLocks {
 				kinds.Go(func() {
@@ -55,7 +56,8 @@ func TestEveryKindOfLockWorksOnAServiceOrSaysWhyNot(t *testing.T) {
 						if s.cause == "" || s.only != nil && !slices.Contains(s.only, kind) {
 							require.NoError(t, s.contest(t, addr, kind, patient).within(Patience, use))
 						} else {
-							// Close waits for two node timeouts if the server refuses releases, too.
+							// Close waits for two node timeouts if the server refuses releases,
+							// too.
 							s.requireCause(t, s.contest(t, addr, kind, redlock.WithNodeTimeout(NodeTimeout)).failure(use, s.cause))
 						}
 					})
@@ -169,7 +171,8 @@ type contest struct {
 	name     string
 }
 
-// kindOfLock takes a lock, shows that it keeps a rival out, and ends it. It returns the first error.
+// kindOfLock takes a lock, shows that it keeps a rival out, and ends it. It returns the first
+// error.
 type kindOfLock func(context.Context, contest) error
 
 var kindsOfLocks = map[string]kindOfLock{
@@ -229,8 +232,9 @@ func (c contest) within(d time.Duration, use kindOfLock) error {
 	return use(ctx, c)
 }
 
-// failure returns the first error of a kind of lock that matches a pattern, or else the last one. A call that waits ends only with its ctx,
-// and a busy machine may end that, or the node timeout, before the server has answered.
+// failure returns the first error of a kind of lock that matches a pattern, or else the last one. A
+// call that waits ends only with its ctx, and a busy machine may end that, or the node timeout,
+// before the server has answered.
 func (c contest) failure(use kindOfLock, pattern string) (err error) {
 	for limit := 250 * time.Millisecond; limit < Patience; limit *= 2 {
 		if err = c.within(limit, use); err == nil || regexp.MustCompile(pattern).MatchString(err.Error()) {

@@ -124,11 +124,12 @@ func endBusy(t *testing.T, s *servers.Server) {
 	Eventually(t, "it is not busy any more", func() error { return Contains(fmt.Sprint(s.Client().ScriptKill(bg).Err()), "NOTBUSY") })
 }
 
-// calm is how long the tests leave servers in trouble alone, to see that they get hardly any requests. It is longer
-// than the pause between two readings of an idle node's clock.
+// calm is how long the tests leave servers in trouble alone, to see that they get hardly any
+// requests. It is longer than the pause between two readings of an idle node's clock.
 const calm = 1500 * time.Millisecond
 
-// quiet fails the test if these nodes get more than a pipeline per interval for a while. Undos, probes and readings of the clock need less.
+// quiet fails the test if these nodes get more than a pipeline per interval for a while. Undos,
+// probes and readings of the clock need less.
 func quiet(t *testing.T, p *redlock.Pool, interval time.Duration, indices ...int) {
 	t.Helper()
 	before := p.Stats().Nodes
@@ -140,8 +141,9 @@ func quiet(t *testing.T, p *redlock.Pool, interval time.Duration, indices ...int
 	}
 }
 
-// awaitReleases waits until the pool has sent all that it has queued. A script that has written once may write more on a full server, so that
-// may grant an acquire that leaves in the same call as a release or a renewal.
+// awaitReleases waits until the pool has sent all that it has queued. A script that has written
+// once may write more on a full server, so that may grant an acquire that leaves in the same call
+// as a release or a renewal.
 func awaitReleases(t *testing.T, p *redlock.Pool) {
 	t.Helper()
 	Until(t, "the releases have left", func() bool {
@@ -149,7 +151,8 @@ func awaitReleases(t *testing.T, p *redlock.Pool) {
 	})
 }
 
-// slowLoader starts a server with so many keys. It loads a thousand of them a second, and answers meanwhile.
+// slowLoader starts a server with so many keys. It loads a thousand of them a second, and answers
+// meanwhile.
 func slowLoader(t *testing.T, r *Rig, keys int) *servers.Server {
 	t.Helper()
 	if r.Server(0).RedisVersion() < 700 {

@@ -16,10 +16,12 @@ import (
 
 const jobKey = "nightly-report"
 
-// schedule is a deployment whose only client is redlock run -n. A workload beside it would start the wait that these tests are about.
+// schedule is a deployment whose only client is redlock run -n. A workload beside it would start
+// the wait that these tests are about.
 type schedule struct{ *deployment }
 
-// restartedSchedule returns a schedule on n servers that have run a job, and have all restarted since.
+// restartedSchedule returns a schedule on n servers that have run a job, and have all restarted
+// since.
 func restartedSchedule(t *testing.T, n int, restart func(*servers.Server)) schedule {
 	s := schedule{newDeployment(t, harness.Standalone{Timing: harness.Defaults, Nodes: n, Clocks: true, Options: []servers.Option{servers.WithAOF()}})}
 	mustRun(t, nodesEnv(s.URLs), command(t), "init", "--yes")

@@ -133,8 +133,9 @@ func TestSwitchingBestEffortKeepsTheBooksRight(t *testing.T) {
 	}
 }
 
-// The owners keep running, so the promoted replica lacks their locks and counters. A master that is cut off goes on granting locks. The
-// service uses the group's endpoint: at the address that Sentinels name, it would be cut off together with the replicas.
+// The owners keep running, so the promoted replica lacks their locks and counters. A master that is
+// cut off goes on granting locks. The service uses the group's endpoint: at the address that
+// Sentinels name, it would be cut off together with the replicas.
 func TestSwitchingBestEffortKeepsTheBooksRightIfAFailoverLosesWrites(t *testing.T) {
 	rig.SkipIfShort(t)
 	t.Parallel()
@@ -174,7 +175,8 @@ func evictAll(w *harness.World, s harness.Step) (func() error, error) {
 // comparedSlot has the keys of both libraries, so that a cluster's faults hit them alike.
 var comparedSlot = protocol.SlotOf("lock:", 0, 1)
 
-// comparison makes the same calls at the same times with a best-effort pool and with redsync. Each call has a resource of its own.
+// comparison makes the same calls at the same times with a best-effort pool and with redsync. Each
+// call has a resource of its own.
 type comparison struct {
 	t          *testing.T
 	busy, idle bothLibraries // the second makes one call after each event

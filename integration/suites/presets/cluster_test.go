@@ -18,7 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// clusterOf returns a cluster whose failovers take seconds, or one with the defaults of the library and of Redis if REDLOCK_TEST_DEFAULTS is set.
+// clusterOf returns a cluster whose failovers take seconds, or one with the defaults of the library
+// and of Redis if REDLOCK_TEST_DEFAULTS is set.
 func clusterOf(votes int) harness.Cluster {
 	timing := harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second}.OrDefaults()
 	c := harness.Cluster{Timing: timing, Votes: votes, DownAfter: 1500 * time.Millisecond}

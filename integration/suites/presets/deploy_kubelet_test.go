@@ -44,7 +44,8 @@ type container struct {
 	} `yaml:"readinessProbe"`
 }
 
-// kubelet runs the manifest's servers and probes as local processes. Addresses stand in for the pods' DNS names.
+// kubelet runs the manifest's servers and probes as local processes. Addresses stand in for the
+// pods' DNS names.
 type kubelet struct {
 	*deployment
 	set statefulSet

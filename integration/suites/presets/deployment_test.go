@@ -104,7 +104,8 @@ func (f *deployment) paced(d time.Duration) time.Duration {
 	return d / 10
 }
 
-// awaitOutput runs redlock until its output matches. A busy machine can make any one call miss its node timeout.
+// awaitOutput runs redlock until its output matches. A busy machine can make any one call miss its
+// node timeout.
 func awaitOutput(t *testing.T, pattern string, call func() (string, error)) (exit error) {
 	t.Helper()
 	require.NoError(t, harness.Poll(time.Minute, func() error {

@@ -27,7 +27,8 @@ type drill struct {
 	slack    time.Duration // see harness.WithSlack; dozens of servers share the machine
 }
 
-// runDrills runs so many drills at a time, and logs the worst costs of each kind of fault. They mostly wait, so -parallel does not limit them.
+// runDrills runs so many drills at a time, and logs the worst costs of each kind of fault. They
+// mostly wait, so -parallel does not limit them.
 func runDrills(t *testing.T, atOnce int, drills ...drill) *costs {
 	all := &costs{worst: map[costKey]*worstCost{}}
 	var running sync.WaitGroup
@@ -39,7 +40,8 @@ func runDrills(t *testing.T, atOnce int, drills ...drill) *costs {
 			t.Run(fmt.Sprint(i, " ", d.Faults[0].Name), func(t *testing.T) {
 				site := d.topology.Start(t)
 				if testing.Short() {
-					// Other tests share the machine. A fault that is not masked still pauses locks for longer.
+					// Other tests share the machine. A fault that is not masked still pauses locks
+					// for longer.
 					site.NodeTimeout, d.slack, d.MaxPause = site.TTL/4, site.TTL/4, site.Wait()*3/4
 				}
 				summary := harness.Run(t, site, &d.Drill, new(harness.Contest), d.Checks(), harness.WithSeed(d.seed+uint64(i)), harness.WithSlack(d.slack))

@@ -25,8 +25,8 @@ import (
 // quickFailover makes failovers take seconds.
 var quickFailover = harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
 
-// failovers returns a drill on the topology that its faults need. With the default failover time, the servers have the settings that
-// docs/setup.md asks for.
+// failovers returns a drill on the topology that its faults need. With the default failover time,
+// the servers have the settings that docs/setup.md asks for.
 func failovers(timing harness.Timing, nodes int, provider servers.Provider, faults ...*harness.Fault) drill {
 	maxLag, downAfter := 2*time.Second, 1500*time.Millisecond
 	if timing.Failover == harness.Defaults.Failover {
@@ -50,7 +50,8 @@ func swallowedDial(provider servers.Provider) time.Duration {
 	return 0
 }
 
-// withTTL sets a TTL that is long enough for the holder to keep its locks through a failover of the only node.
+// withTTL sets a TTL that is long enough for the holder to keep its locks through a failover of the
+// only node.
 func withTTL(t harness.Timing, ttl time.Duration) harness.Timing {
 	t.TTL, t.Guard = ttl, ttl
 	return t

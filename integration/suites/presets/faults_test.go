@@ -72,7 +72,8 @@ func (b *bench) healthy() error {
 	return nil
 }
 
-// checkFeltAndHealed checks that a fault which lasts is noticed meanwhile, and that each leaves no trace.
+// checkFeltAndHealed checks that a fault which lasts is noticed meanwhile, and that each leaves no
+// trace.
 func (b *bench) checkFeltAndHealed(name string) {
 	b.Await("all is healthy before "+name, b.healthy)
 	s := b.step(name)
@@ -114,7 +115,8 @@ func TestWhatIsForgottenIsGone(t *testing.T) {
 			for _, i := range s.Nodes {
 				c := b.Nodes[i].Server().Client()
 				require.NoError(t, c.Set(ctx, name, 1, 0).Err())
-				// A write is answered before it is in the file, while the previous one is being synced.
+				// A write is answered before it is in the file, while the previous one is being
+				// synced.
 				require.Eventually(t, func() bool {
 					info := c.Info(ctx, "persistence").Val()
 					return strings.Contains(info, "aof_enabled:0") || strings.Contains(info, "aof_pending_bio_fsync:0") && strings.Contains(info, "aof_buffer_length:0")
@@ -144,7 +146,8 @@ func TestFaultsOfAMomentAreFelt(t *testing.T) {
 		require.NoError(t, script.EvalSha(ctx, client, nil).Err())
 		before := client.ClientID(ctx).Val()
 		require.NoError(t, b.Inject(b.step(name)))
-		// After client-kill, the client sees the end of its connection before it sends, and makes another.
+		// After client-kill, the client sees the end of its connection before it sends, and makes
+		// another.
 		if name != "client-kill" {
 			require.Error(t, script.EvalSha(ctx, client, nil).Err(), name)
 		}

@@ -54,7 +54,8 @@ func long(t testing.TB) {
 	}
 }
 
-// needsContainers skips a test without an image to start them from, whichever provider other tests use.
+// needsContainers skips a test without an image to start them from, whichever provider other tests
+// use.
 func needsContainers(t testing.TB) {
 	if os.Getenv("REDLOCK_TEST_IMAGE") == "" && !slices.Contains(servers.Providers(t), servers.Containers) {
 		skipWithout(t, "Docker, and an image in REDLOCK_TEST_IMAGE: see integration/image.sh")

@@ -13,9 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// In these tests one of three nodes stays dead. The servers are called A, B and C, and "redlock init" has named them by their IP addresses.
+// In these tests one of three nodes stays dead. The servers are called A, B and C, and "redlock
+// init" has named them by their IP addresses.
 
-// C dies, and B restarts empty. A has restarted long before, so the roster has it by the service's name for it.
+// C dies, and B restarts empty. A has restarted long before, so the roster has it by the service's
+// name for it.
 func TestARestartBesideADeadNodeHealsHoweverTheServiceNamesTheServers(t *testing.T) {
 	t.Parallel()
 	same := func(urls []string) []string { return urls }
@@ -58,7 +60,8 @@ func TestARestartBesideADeadNodeHealsHoweverTheServiceNamesTheServers(t *testing
 	}
 }
 
-// D has replaced C, which still runs. A dies. A forgotten cron job runs once with A, B and C, and then C is stopped.
+// D has replaced C, which still runs. A dies. A forgotten cron job runs once with A, B and C, and
+// then C is stopped.
 func TestOneRunWithAnOldListBesideADeadNodeDoesNotStopTheService(t *testing.T) {
 	t.Parallel()
 	f := newDeployment(t, harness.Standalone{Timing: brief.OrDefaults(), Nodes: 3})

@@ -29,8 +29,9 @@ type event struct {
 func onOne(f *harness.Fault) event { return event{f, []int{0}} }
 func onAll(f *harness.Fault) event { return event{f, nil} }
 
-// A server's clock may be set back once in each wait, so each round begins with one such step and lasts longer than a wait. Replicas restart
-// before the password is rotated. The first round is CI's share.
+// A server's clock may be set back once in each wait, so each round begins with one such step and
+// lasts longer than a wait. Replicas restart before the password is rotated. The first round is
+// CI's share.
 var ordinaryRounds = [][]event{{
 	onOne(harness.SetClockBack(time.Second)), onAll(harness.Backup), onAll(harness.Stall(330 * ms)), onOne(harness.RestartReplica),
 	onOne(harness.RestartClusterReplica), onAll(harness.FlushScript), onAll(harness.Stall(280 * ms)), onAll(harness.RotatePassword),
@@ -72,7 +73,8 @@ func ordinarySites() []ordinarySite {
 	}
 }
 
-// TestAnOrdinaryDayCostsNoLock is run by make ordinary. Otherwise it plays the first round in a hurry, on three of the sites.
+// TestAnOrdinaryDayCostsNoLock is run by make ordinary. Otherwise it plays the first round in a
+// hurry, on three of the sites.
 func TestAnOrdinaryDayCostsNoLock(t *testing.T) {
 	t.Parallel()
 	sites, rounds, round := ordinarySites(), ordinaryRounds, harness.Defaults.Wait()+10*time.Second
@@ -126,7 +128,8 @@ func (s ordinarySite) play(t *testing.T, day harness.Script) ordinaryResult {
 	return ordinaryResult{s.name, summary.Faults, ours.Cost(), theirs.Cost()}
 }
 
-// playRound spreads the events that suit the site over a time. After each, all callers have to be served.
+// playRound spreads the events that suit the site over a time. After each, all callers have to be
+// served.
 func playRound(ctx context.Context, w *harness.World, d time.Duration, events ...event) {
 	events = slices.DeleteFunc(slices.Clone(events), func(e event) bool { return !e.Suits(w.Site) })
 	for _, e := range events {
@@ -137,7 +140,8 @@ func playRound(ctx context.Context, w *harness.World, d time.Duration, events ..
 	}
 }
 
-// besideADeadNode goes on without the last of three nodes, for longer than a TTL. Now each of the others is needed.
+// besideADeadNode goes on without the last of three nodes, for longer than a TTL. Now each of the
+// others is needed.
 func besideADeadNode(ctx context.Context, w *harness.World) {
 	killForGood(w, 2)
 	living := []int{0, 1}
@@ -145,7 +149,8 @@ func besideADeadNode(ctx context.Context, w *harness.World) {
 		event{harness.KillClients, living}, event{harness.FlushScript, living}, onOne(harness.Stall(2*time.Second)))
 }
 
-// besideADeadMaster loses a master that nobody removes from the cluster and, once its successor votes, a zone.
+// besideADeadMaster loses a master that nobody removes from the cluster and, once its successor
+// votes, a zone.
 func besideADeadMaster(ctx context.Context, w *harness.World) {
 	require.NoError(w.T, w.Inject(harness.Step{Fault: harness.RetireMaster, Nodes: []int{0}}))
 	mustRun(w.T, nodesEnv(w.URLs), command(w.T), "ready", "--wait=3m")

@@ -30,7 +30,8 @@ func fiveNodes(ttl time.Duration) harness.Standalone {
 	return harness.Standalone{Timing: harness.Timing{TTL: ttl, Guard: ttl}.OrDefaults(), Nodes: 5}
 }
 
-// It is run by make payments, with REDLOCK_TEST_DEFAULTS, REDLOCK_PAYMENTS_TRANSFERS and REDLOCK_PAYMENTS_SEED.
+// It is run by make payments, with REDLOCK_TEST_DEFAULTS, REDLOCK_PAYMENTS_TRANSFERS and
+// REDLOCK_PAYMENTS_SEED.
 func TestTheBooksStayRightUnderFaults(t *testing.T) {
 	t.Parallel()
 	service, ttl, passes, transfers := lightPayments(t, buildPayments), 2*time.Second, 1, 1000
@@ -45,7 +46,8 @@ func TestTheBooksStayRightUnderFaults(t *testing.T) {
 	}
 }
 
-// A fault does its damage only if the paused owner is resumed before its deadline, so the TTL is long.
+// A fault does its damage only if the paused owner is resumed before its deadline, so the TTL is
+// long.
 func TestTheBooksGoWrongWithoutFencesql(t *testing.T) {
 	t.Parallel()
 	service := lightPayments(t, func() (string, error) { return payments.BuildWithoutFence("../../..", t.TempDir()) })

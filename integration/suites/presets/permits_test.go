@@ -23,7 +23,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// semaphoreRig is five servers at a distance, and makes the processes that share a semaphore on them.
+// semaphoreRig is five servers at a distance, and makes the processes that share a semaphore on
+// them.
 type semaphoreRig struct {
 	t        *testing.T
 	set      *servers.Set
@@ -62,8 +63,8 @@ func (r semaphoreRig) ours(permits int) scenario.TakePermit {
 	return scenario.PermitOf(r.pool(), "exports", redlock.WithPermits(permits))
 }
 
-// redsync tries a mutex for each permit in random order, and then pauses as redsync's Lock does. With WithFailFast it does not wait for a
-// frozen node once the others have granted.
+// redsync tries a mutex for each permit in random order, and then pauses as redsync's Lock does.
+// With WithFailFast it does not wait for a frozen node once the others have granted.
 func (r semaphoreRig) redsync(permits int) scenario.TakePermit {
 	var pools []redsyncredis.Pool
 	for _, c := range r.clients() {

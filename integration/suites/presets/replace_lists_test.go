@@ -44,7 +44,8 @@ func TestSimultaneousCallsWithListsThatDifferHaveOneWinner(t *testing.T) {
 	assert.Zero(t, byWinners[0], "no winner")
 }
 
-// An operator replaces two of three servers in turn, paced by redlock ready, and runs redlock init on each new one to save its wait.
+// An operator replaces two of three servers in turn, paced by redlock ready, and runs redlock init
+// on each new one to save its wait.
 func TestInitOnANewServerAloneSavesNoWait(t *testing.T) {
 	t.Parallel()
 	long(t)

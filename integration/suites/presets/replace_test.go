@@ -51,8 +51,9 @@ func TestARollingDeployReplacesTheAddressOfADeadServer(t *testing.T) {
 	})
 }
 
-// replacement is a deployment with one more server, which is empty, and two lists that differ in their last address. Each list is nearer to
-// another half of the shared servers, so simultaneous calls split those, and the last server decides.
+// replacement is a deployment with one more server, which is empty, and two lists that differ in
+// their last address. Each list is nearer to another half of the shared servers, so simultaneous
+// calls split those, and the last server decides.
 type replacement struct {
 	*deployment
 	replaced      int
@@ -81,7 +82,8 @@ func (f *deployment) detour(node int) string {
 	return urlOf(l.Addr().String())
 }
 
-// run plays a script under four processes that begin with the old list. Beyond the usual checks, they may lose no lock and fail no call.
+// run plays a script under four processes that begin with the old list. Beyond the usual checks,
+// they may lose no lock and fail no call.
 func (r *replacement) run(subject string, script harness.Script) {
 	r.service = &harness.Locks{Clients: 4, Workers: 2, Resources: 4, Held: 25, URLs: r.before}
 	evidence := harness.Record(r.t, r, script, r.service)
@@ -111,7 +113,8 @@ func (r *replacement) run(subject string, script harness.Script) {
 var listsDiffer = &harness.Fault{Name: "lists-differ", Effect: judge.TakesNode,
 	Inject: func(*harness.World, harness.Step) (func() error, error) { return nil, nil }}
 
-// deploy gives one process after the other a list, and returns once all its nodes vote. Both lists are in use for one and a half waits.
+// deploy gives one process after the other a list, and returns once all its nodes vote. Both lists
+// are in use for one and a half waits.
 func (r *replacement) deploy(w *harness.World, list []string) {
 	end, err := w.Begin(harness.Step{Fault: listsDiffer, Nodes: []int{r.replaced}})
 	require.NoError(r.t, err)

@@ -17,7 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// service is a workload that must keep its locks whatever happens. A rival tries to get them, and both make steady calls.
+// service is a workload that must keep its locks whatever happens. A rival tries to get them, and
+// both make steady calls.
 type service struct {
 	holds int
 	pause time.Duration // between the calls of each caller

@@ -78,7 +78,8 @@ func TestSoak(t *testing.T) {
 		summary.Result(), summary.Writes, summary.Failovers, summary.MaxLate.Round(time.Millisecond))
 }
 
-// attended returns a schedule that logs its progress. Ctrl-C ends it early, and the run is judged all the same.
+// attended returns a schedule that logs its progress. Ctrl-C ends it early, and the run is judged
+// all the same.
 func attended(faults harness.Schedule, locks *harness.Locks) harness.Script {
 	return func(ctx context.Context, w *harness.World) {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -102,7 +103,8 @@ func TestRandomFaultsBreakNoPromise(t *testing.T) {
 		&harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.Complete(), harness.WithSeed(freshSeed()))
 }
 
-// Starting a container takes seconds, and longer on a busy machine. With this TTL, a key that stays is seen before it expires.
+// Starting a container takes seconds, and longer on a busy machine. With this TTL, a key that stays
+// is seen before it expires.
 func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 	t.Parallel()
 	needsContainers(t)
@@ -111,8 +113,8 @@ func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.Complete(), harness.WithSeed(freshSeed()))
 }
 
-// The soak has no Sentinels and no cluster. Here the faults break no link of a client, and take no majority.
-// The TTL is long enough for the check "tidy".
+// The soak has no Sentinels and no cluster. Here the faults break no link of a client, and take no
+// majority. The TTL is long enough for the check "tidy".
 func TestRandomFaultsOfOtherTopologiesBreakNoPromise(t *testing.T) {
 	long(t)
 	servers.NeedsProcesses(t)
@@ -137,7 +139,8 @@ func TestASilentMajorityCostsHoldersTheirLocks(t *testing.T) {
 	require.Contains(t, summary.String(), "kept    told")
 }
 
-// freshSeed returns a new seed for each run, but always the same under -short: a change must not be refused for what it did not cause.
+// freshSeed returns a new seed for each run, but always the same under -short: a change must not be
+// refused for what it did not cause.
 func freshSeed() uint64 {
 	if testing.Short() {
 		return 1

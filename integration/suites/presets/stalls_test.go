@@ -19,8 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A stall of a little more than the node timeout makes a server execute a request just after its pool has given up on it. At a random
-// moment a stall meets few kinds of call, and hardly ever the one request of a command. So here each kind in turn sets it off.
+// A stall of a little more than the node timeout makes a server execute a request just after its
+// pool has given up on it. At a random moment a stall meets few kinds of call, and hardly ever the
+// one request of a command. So here each kind in turn sets it off.
 func TestAStallThatMeetsAnyKindOfCallCausesNoFalseRefusal(t *testing.T) {
 	t.Parallel()
 	long(t)
@@ -67,7 +68,8 @@ func newTripwire(t *testing.T, site *harness.Site) *tripwire {
 	return wire
 }
 
-// stall returns a fault that waits for a request for a resource whose name begins like that, and freezes all servers before it arrives.
+// stall returns a fault that waits for a request for a resource whose name begins like that, and
+// freezes all servers before it arrives.
 func (wire *tripwire) stall(resource string, d time.Duration) *harness.Fault {
 	freeze := harness.Find("freeze")
 	return &harness.Fault{Name: fmt.Sprintf("stall of %v at %s", d, resource), Effect: freeze.Effect,

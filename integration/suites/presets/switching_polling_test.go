@@ -68,7 +68,8 @@ func TestSwitchingFleetsShareAHotKey(t *testing.T) {
 		return
 	}
 	long(t)
-	// Among callers that poll, one keeps the key for many locks in a row. So their shares take long to even out.
+	// Among callers that poll, one keeps the key for many locks in a row. So their shares take long
+	// to even out.
 	for other, lasts := range map[generation]time.Duration{onRedsync: time.Minute, onQueueing: 10 * time.Second} {
 		for _, nodes := range []int{1, 3} {
 			for _, roundTrip := range []time.Duration{0, 10 * time.Millisecond} {
@@ -85,7 +86,8 @@ func TestSwitchingFleetsShareAHotKey(t *testing.T) {
 	}
 }
 
-// serversAt starts servers at a distance. Several are initialized for the empty prefix; a single one is meant for best effort.
+// serversAt starts servers at a distance. Several are initialized for the empty prefix; a single
+// one is meant for best effort.
 func serversAt(t *testing.T, n int, roundTrip time.Duration) (addrs []string) {
 	set := servers.Start(t, n, servers.WithProvider(servers.Processes))
 	if n > 1 {

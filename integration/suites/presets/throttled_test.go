@@ -25,7 +25,8 @@ import (
 
 const envThrottledNodes = "REDLOCK_TEST_THROTTLED_NODES"
 
-// A process has 20 busy goroutines, and runs for 10 ms in every 100, as under a CPU limit. An answer then waits seconds for its reader.
+// A process has 20 busy goroutines, and runs for 10 ms in every 100, as under a CPU limit. An
+// answer then waits seconds for its reader.
 func TestSwitchingAThrottledProcessGetsItsLocks(t *testing.T) {
 	long(t)
 	processes := servers.WithProvider(servers.NeedsProcesses(t))
@@ -49,7 +50,8 @@ func TestSwitchingAThrottledProcessGetsItsLocks(t *testing.T) {
 		"cluster_with_TLS": {func(t *testing.T) (_, _ []string) {
 			c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, TLS: true})
 			redlocktest.InitUniversal(t, "lock:", 1, c.NewClient())
-			// To parse the system's certificates would take the child longer than go-redis' dialer waits.
+			// To parse the system's certificates would take the child longer than go-redis' dialer
+			// waits.
 			return []string{c.URL(1)}, []string{"SSL_CERT_FILE=" + c.CAFile(), "SSL_CERT_DIR=" + t.TempDir()}
 		}, lockByURLs},
 		"silent_server": {func(t *testing.T) (_, _ []string) { return start(t, 1).URLs(), nil }, timeOut},

@@ -19,7 +19,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pair is a real server and its model, with the same data. Their clocks stand still unless the test moves them.
+// pair is a real server and its model, with the same data. Their clocks stand still unless the test
+// moves them.
 type pair struct {
 	t      require.TestingT
 	conn   net.Conn
@@ -30,8 +31,9 @@ type pair struct {
 	pushed []byte        // messages that the model has sent to the same two channels
 }
 
-// The simulator and the tests in virtual time use a fake server, with other commands and another Lua interpreter. It must give the same
-// answers and store the same data as a real one, whatever the request.
+// The simulator and the tests in virtual time use a fake server, with other commands and another
+// Lua interpreter. It must give the same answers and store the same data as a real one, whatever
+// the request.
 func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 	set := servers.Start(t, 1, servers.WithClock(), servers.WithProvider(servers.Processes))
 	server := set.Server(0)
@@ -169,7 +171,8 @@ func readReply(r *bufio.Reader) (string, error) {
 	return replyText(v), err
 }
 
-// replyText returns only the first word of an error, because scripts add their position to the rest.
+// replyText returns only the first word of an error, because scripts add their position to the
+// rest.
 func replyText(v resp.Value) string {
 	switch {
 	case v.Kind == resp.Error, strings.HasPrefix(v.Text, "WRONGTYPE"):
@@ -186,7 +189,8 @@ func replyText(v resp.Value) string {
 	return v.Text
 }
 
-// compare requires that both hold the same data, and that they will not forget a key's readers before the key.
+// compare requires that both hold the same data, and that they will not forget a key's readers
+// before the key.
 func (p *pair) compare() {
 	reads := [][]string{{"HMGET", stateName, "marker", "1", "2"}}
 	for _, k := range modelKeys {

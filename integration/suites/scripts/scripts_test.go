@@ -37,7 +37,8 @@ func TestBulkCallsFailAsTheirLongFormsDo(t *testing.T) {
 	}
 }
 
-// shell is for what a transcript cannot say: large inputs, combinations, and settings of the server.
+// shell is for what a transcript cannot say: large inputs, combinations, and settings of the
+// server.
 type shell struct {
 	*transcript.Session
 	t      *testing.T
@@ -58,7 +59,8 @@ func inShell(t *testing.T, claim func(*testing.T, shell)) {
 	}
 }
 
-// expect sends a request, matches its whole reply against a regular expression, and returns the changes, each on a line.
+// expect sends a request, matches its whole reply against a regular expression, and returns the
+// changes, each on a line.
 func (s shell) expect(request, reply string) string {
 	s.t.Helper()
 	replies, changes := s.Do(request)
@@ -66,7 +68,8 @@ func (s shell) expect(request, reply string) string {
 	return strings.Join(changes, "\n")
 }
 
-// restrict makes the shell call the scripts as a user with all commands and channels, and then the given ACL rules.
+// restrict makes the shell call the scripts as a user with all commands and channels, and then the
+// given ACL rules.
 func (s shell) restrict(rules string) {
 	if s.server.RedisVersion() >= 602 { // older ones have no rules for channels
 		rules += " &*"
@@ -153,7 +156,8 @@ func TestScriptStoresARosterOnAFullServer(t *testing.T) {
 	})
 }
 
-// A server may refuse the commands that queues need. It then has no queues, but grants and releases as usual.
+// A server may refuse the commands that queues need. It then has no queues, but grants and releases
+// as usual.
 func TestScriptNeedsNoQueues(t *testing.T) {
 	for _, refused := range []string{"-zadd", "-zrange", "-zrem", "-publish", "-pexpire", "-zadd -zrange -zrem -publish"} {
 		denial := `\[1 \S+s mine\]`

@@ -60,8 +60,8 @@ func TestALockOutlivesReplacedClientsAndTheirPasswords(t *testing.T) {
 	})
 }
 
-// rotatePasswords replaces the password and the client under a held lock. Each time the servers end the user's connections, as a managed
-// service does when a token expires.
+// rotatePasswords replaces the password and the client under a held lock. Each time the servers end
+// the user's connections, as a managed service does when a token expires.
 func rotatePasswords(t *testing.T, votes int, admins []*redis.Client, newClient func(password string) redis.UniversalClient) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

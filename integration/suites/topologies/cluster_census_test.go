@@ -52,7 +52,8 @@ func TestARunningPoolFollowsItsSeedToASmallerCluster(t *testing.T) {
 	s.denied(started.TryLock(s.ctx, "b"))
 }
 
-// The former master stays in CLUSTER NODES. The election after the zone's loss takes longer than the pools' F.
+// The former master stays in CLUSTER NODES. The election after the zone's loss takes longer than
+// the pools' F.
 func TestADeadFormerMasterMakesTheLossOfAZoneNoWorse(t *testing.T) {
 	t.Parallel()
 	long(t)

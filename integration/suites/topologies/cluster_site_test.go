@@ -26,7 +26,8 @@ const (
 	password = "a-long-random-password"
 )
 
-// downAfter is the cluster-node-timeout where servers fail. Other clusters have the default, so that a busy machine causes no failover.
+// downAfter is the cluster-node-timeout where servers fail. Other clusters have the default, so
+// that a busy machine causes no failover.
 const downAfter = 1500 * time.Millisecond
 
 var (
@@ -39,8 +40,8 @@ func options(d harness.Timing, more ...redlock.Option) []redlock.Option {
 	return append(append(d.Options(), redlock.WithLogger(nil)), more...)
 }
 
-// startSecured starts three shards that speak TLS. Their user has the documented ACL rule for all prefixes that begin with the default one,
-// and SCAN for Holdings.
+// startSecured starts three shards that speak TLS. Their user has the documented ACL rule for all
+// prefixes that begin with the default one, and SCAN for Holdings.
 func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration) *servers.Cluster {
 	page, err := os.ReadFile("../../../docs/cluster.md")
 	require.NoError(t, err)
@@ -174,7 +175,8 @@ func (s *site) queue(pool *redlock.Pool, resource string, place int, opts ...red
 	return result
 }
 
-// checkWakeUp checks that the waiter listens on each slot's present master, and that the holder's Unlock wakes it.
+// checkWakeUp checks that the waiter listens on each slot's present master, and that the holder's
+// Unlock wakes it.
 func (s *site) checkWakeUp(l *redlock.Lock, waiter <-chan *redlock.Lock) {
 	s.t.Helper()
 	await(s.t, patience, func() error {

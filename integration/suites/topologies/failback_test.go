@@ -40,7 +40,8 @@ func TestAMasterThatReturnsWaitsButNotForOneResyncedReplica(t *testing.T) {
 	require.False(t, l.Valid(), "two owners")
 }
 
-// The replica's configuration does not name its master. So after a restart it gets REPLICAOF, and is denied like one that was promoted.
+// The replica's configuration does not name its master. So after a restart it gets REPLICAOF, and
+// is denied like one that was promoted.
 func TestBackupsAndRestartsOfTheOnlyReplicaCostARunningServiceNothing(t *testing.T) {
 	t.Parallel()
 	long(t)
@@ -57,7 +58,8 @@ func TestBackupsAndRestartsOfTheOnlyReplicaCostARunningServiceNothing(t *testing
 	require.NoError(t, held.Extend(t.Context()))
 }
 
-// No pool has seen the replica for F, so only the master's counts tell these events from a fail-back.
+// No pool has seen the replica for F, so only the master's counts tell these events from a
+// fail-back.
 func TestBackupsAndRestartsOfTheOnlyReplicaAreNoFailBack(t *testing.T) {
 	t.Parallel()
 	long(t)

@@ -24,7 +24,8 @@ func healthy(t *testing.T, replicas int) *harness.Group {
 	return g
 }
 
-// openWithout returns a pool with this node timeout. It reaches the master at addr, as a user that lacks some commands.
+// openWithout returns a pool with this node timeout. It reaches the master at addr, as a user that
+// lacks some commands.
 func openWithout(t *testing.T, g *harness.Group, addr string, timeout time.Duration, commands ...string) *redlock.Pool {
 	user := "without-" + strings.Join(commands, "-")
 	rule := []any{"acl", "setuser", user, "on", ">secret", "~*", "+@all"}

@@ -26,7 +26,8 @@ func TestNoClientStaysWithAMasterThatSentinelsCannotDemote(t *testing.T) {
 		return poolOn(t, c, redlock.WithTTL(guard), redlock.WithRestartGuard(guard), redlock.WithFailover(failover), redlock.WithNodeTimeout(guard/4))
 	}
 
-	// 1. The master will accept writes without replicas, refuse its demotion, and pass on no hellos.
+	// 1. The master will accept writes without replicas, refuse its demotion, and pass on no
+	// hellos.
 	for _, s := range g.Members {
 		require.NoError(t, s.Client().ConfigSet(ctx, "min-replicas-to-write", "0").Err())
 	}

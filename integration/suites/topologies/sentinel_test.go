@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// watched starts a master with its replicas, and three Sentinels. They fail over only when they are asked to.
+// watched starts a master with its replicas, and three Sentinels. They fail over only when they are
+// asked to.
 func watched(t *testing.T) *harness.Group {
 	t.Parallel()
 	topology := harness.Sentinel{Nodes: 1, MaxLag: 10 * time.Second, DownAfter: time.Minute, Provider: servers.NeedsProcesses(t)}

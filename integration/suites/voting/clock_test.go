@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A holds the lock on all servers, and B has used them before. The first client that notices the wrong clock takes the
-// server's vote for all clients.
+// A holds the lock on all servers, and B has used them before. The first client that notices the
+// wrong clock takes the server's vote for all clients.
 func TestAWrongClockCostsAVoteForAGuardAndNoLock(t *testing.T) {
 	wrongs := map[string]func(s *servers.Server){
 		"an hour ahead":  func(s *servers.Server) { s.StepClock(time.Hour) },
@@ -56,7 +56,8 @@ func costsAVote(t *testing.T, name string, wrong func(s *servers.Server)) {
 		}
 	}
 
-	// 2. The vote is missing for a guard. The rival does not get in, whether that server has forgotten the lock or not.
+	// 2. The vote is missing for a guard. The rival does not get in, whether that server has
+	// forgotten the lock or not.
 	heals(t, r, 1, began, func() {
 		_, err := ps[1].TryLock(bg, "a")
 		require.False(t, err == nil && l.Valid(), "%s: two owners", name)
@@ -79,7 +80,8 @@ func costsAVote(t *testing.T, name string, wrong func(s *servers.Server)) {
 	}
 }
 
-// ifSlowClocks is IfSlow for an acquire after a clock step. A pool blames its own clock if the other nodes do not answer in time.
+// ifSlowClocks is IfSlow for an acquire after a clock step. A pool blames its own clock if the
+// other nodes do not answer in time.
 func ifSlowClocks(t *testing.T, err error) testing.TB {
 	if err != nil && strings.Contains(err.Error(), "our own clock was wrong") {
 		return timing.Sensitive(t)
@@ -98,8 +100,8 @@ func TestAClockSetForwardDoesNotEndTheGuard(t *testing.T) {
 	AwaitVotes(t, p, All...)
 }
 
-// A machine may be paused together with its clocks. To that machine, all servers then seem to have been set forward by
-// the same time.
+// A machine may be paused together with its clocks. To that machine, all servers then seem to have
+// been set forward by the same time.
 func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 	const ttl, pause = 1200 * time.Millisecond, 300 * time.Millisecond
 	const back = -3 * time.Second // one step back of up to 2 s is forgiven
@@ -142,7 +144,8 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 	}
 }
 
-// distantPool returns a pool with default settings whose nodes answer after the given delay and up to 20 ms more, and their names.
+// distantPool returns a pool with default settings whose nodes answer after the given delay and up
+// to 20 ms more, and their names.
 func distantPool(t *testing.T, r *Rig, delay time.Duration, seen *scenario.Recorder) (p *redlock.Pool, nodes []string) {
 	proxies, urls := r.BehindProxies()
 	for i, proxy := range proxies {
@@ -215,8 +218,8 @@ func TestStatsShowHowAClockIsOffAndHowFastItRuns(t *testing.T) {
 	OnTime(t, p.Stats().Nodes[3].Clock.Bound, Slack, "the uncertainty of the offset")
 }
 
-// Three pools pass one lock around, on servers whose clocks are a minute apart. Meanwhile the servers restart and are
-// flushed, one after the other, each a guard after the last.
+// Three pools pass one lock around, on servers whose clocks are a minute apart. Meanwhile the
+// servers restart and are flushed, one after the other, each a guard after the last.
 func TestFencesRiseOverClocksThatAreAMinuteApart(t *testing.T) {
 	r := NewRig(t, Slow, Clocks)
 	for i := range r.Len() {

@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A holds the lock on servers 1, 2 and 3, and 3 forgets it. The rival asks 3, 4 and 5, so everything depends on 3.
+// A holds the lock on servers 1, 2 and 3, and 3 forgets it. The rival asks 3, 4 and 5, so
+// everything depends on 3.
 func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 	for name, forget := range map[string]func(s *servers.Server){
 		"restart": (*servers.Server).Restart,
@@ -46,8 +47,9 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 	}
 }
 
-// After a kill the server has all data that it answered for. Only its run id shows that it was away. There are two
-// batches: the second is sent on a connection that go-redis would take for the same one.
+// After a kill the server has all data that it answered for. Only its run id shows that it was
+// away. There are two batches: the second is sent on a connection that go-redis would take for the
+// same one.
 func TestTheFirstBatchAfterARestartFromAnAOFHasNoVote(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Processes)
 	p := r.SteadyPool()
@@ -70,7 +72,8 @@ func TestTheFirstBatchAfterARestartFromAnAOFHasNoVote(t *testing.T) {
 	votesWithout(t, r, p, Minority...)
 }
 
-// The snapshot is old. It has a lock that was released since, it lacks one that is held, and its counters are low.
+// The snapshot is old. It has a lock that was released since, it lacks one that is held, and its
+// counters are low.
 func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithRDB()}, Processes, Slow)
 	p := r.SteadyPool()
@@ -115,8 +118,8 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 	Succeeds(t, held.Unlock(bg))
 }
 
-// The server is killed just when its guard is over. Its marker may be written or not. It makes no difference: a marker
-// in its AOF belongs to another run.
+// The server is killed just when its guard is over. Its marker may be written or not. It makes no
+// difference: a marker in its AOF belongs to another run.
 func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Processes)
 	p := r.SteadyPool()
@@ -153,8 +156,8 @@ func TestScriptFlushDoesNotDisturbAWatch(t *testing.T) {
 	votesWithout(t, r, p)
 }
 
-// An operator may declare a keyspace clear, because no client can know that. But it must be refused if a lock is, was
-// or may be there.
+// An operator may declare a keyspace clear, because no client can know that. But it must be refused
+// if a lock is, was or may be there.
 func TestAKeyspaceIsClearedOnlyWhereNothingSpeaksAgainstIt(t *testing.T) {
 	r := NewRig(t, Processes)
 	refuses := func(why string) {

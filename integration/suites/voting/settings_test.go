@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// One server has three names here. With two other servers it would look like five nodes, and be a majority by itself.
+// One server has three names here. With two other servers it would look like five nodes, and be a
+// majority by itself.
 func TestOneServerByThreeNamesHasOneVote(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithUnixSocket()}, Processes)
 	at, err := url.Parse(r.Server(0).URL())
@@ -45,7 +46,8 @@ func TestOneServerByThreeNamesHasOneVote(t *testing.T) {
 	RequireNoQuorum(t, p, "a")
 }
 
-// Some servers must not be part of a pool from the start. This pool has one of each kind, and two good ones.
+// Some servers must not be part of a pool from the start. This pool has one of each kind, and two
+// good ones.
 func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 	r := NewRig(t, Processes)
 	good := r.URLs()[:2]
@@ -69,7 +71,8 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 	Until(t, "the repaired one has a vote", func() bool { return p.Stats().Nodes[2].Votes })
 }
 
-// An operator makes one server evict and another a replica, while a lock is held: both are found, the lock is kept.
+// An operator makes one server evict and another a replica, while a lock is held: both are found,
+// the lock is kept.
 func TestServersThatMustNoLongerVoteAreFound(t *testing.T) {
 	r := NewRig(t, Slow, Processes)
 	p := r.SteadyPool()
@@ -129,8 +132,8 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorContains(t, err, "have WithQuorum(3) and WithRestartGuard(2s), this pool WithQuorum(4) and WithRestartGuard(4s)")
 
-	// 2. All clients are stopped and the markers deleted. No server has a vote for the length of the new guard, and
-	// the fences continue.
+	// 2. All clients are stopped and the markers deleted. No server has a vote for the length of
+	// the new guard, and the fences continue.
 	began := time.Now() // p is connected, and may begin a wait as soon as a marker is gone
 	var counters int64
 	for i := range r.Len() {

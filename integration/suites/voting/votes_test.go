@@ -45,8 +45,8 @@ func steady(s *servers.Server) bool {
 	return run != "" && strings.Contains(m, " run="+run+"-") && strings.HasSuffix(m, " votes")
 }
 
-// forgets makes a server forget by fault. It checks that the server is steady no sooner than a guard later, and soon
-// after that. In between it calls look.
+// forgets makes a server forget by fault. It checks that the server is steady no sooner than a
+// guard later, and soon after that. In between it calls look.
 func forgets(t *testing.T, r *Rig, i int, fault func(s *servers.Server), look func()) {
 	t.Helper()
 	began := time.Now()
@@ -56,7 +56,8 @@ func forgets(t *testing.T, r *Rig, i int, fault func(s *servers.Server), look fu
 	require.Equal(t, run, runID(r.Server(i)))
 }
 
-// heals checks that a server that forgot at the given time is steady no sooner than a guard later, and soon after that.
+// heals checks that a server that forgot at the given time is steady no sooner than a guard later,
+// and soon after that.
 func heals(t *testing.T, r *Rig, i int, began time.Time, look func()) {
 	t.Helper()
 	Soon(t, healing, fmt.Sprint("server ", i, " is steady again"), func() error {
@@ -105,8 +106,8 @@ func granted(t *testing.T, r *Rig, p *redlock.Pool, resource string) []bool {
 	return got
 }
 
-// votesWithout waits until all five servers except the given ones grant an acquire. The given ones must never grant
-// one.
+// votesWithout waits until all five servers except the given ones grant an acquire. The given ones
+// must never grant one.
 func votesWithout(t *testing.T, r *Rig, p *redlock.Pool, none ...int) {
 	t.Helper()
 	Eventually(t, fmt.Sprint("all vote but ", none), func() error {
@@ -121,8 +122,8 @@ func votesWithout(t *testing.T, r *Rig, p *redlock.Pool, none ...int) {
 	})
 }
 
-// awaitGuard makes a pool try until it names the server's guard as a reason. A pool that dialled during a restart has to reconnect first.
-// Every try must be refused.
+// awaitGuard makes a pool try until it names the server's guard as a reason. A pool that dialled
+// during a restart has to reconnect first. Every try must be refused.
 func awaitGuard(t *testing.T, p *redlock.Pool, s *servers.Server) {
 	t.Helper()
 	Eventually(t, "the guard is its reason", func() error {

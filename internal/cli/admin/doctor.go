@@ -87,8 +87,8 @@ func (r *doctorRun) run(ctx context.Context) error {
 	return r.conclude(h)
 }
 
-// findMasters says for each slot and each master under Sentinels which server it is on, as the end of its line. Each channel gets one
-// text, or an empty one, within the dial timeout.
+// findMasters says for each slot and each master under Sentinels which server it is on, as the end
+// of its line. Each channel gets one text, or an empty one, within the dial timeout.
 func (r *doctorRun) findMasters(ctx context.Context) (all []chan string) {
 	for i := range r.nodes.Len() {
 		text := make(chan string, 1)
@@ -106,7 +106,8 @@ func (r *doctorRun) findMasters(ctx context.Context) (all []chan string) {
 	return all
 }
 
-// serviceOptions returns the options of the services that use the nodes: as the flags say, or else as the nodes do.
+// serviceOptions returns the options of the services that use the nodes: as the flags say, or else
+// as the nodes do.
 func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	found := make(chan *voters.BestEffortUse, 1)
 	go func() { // beside checkGroup, so that a node that hangs is waited for once

@@ -27,7 +27,8 @@ func rowsOf(h *redlock.Holding, nodes int) (rows []row) {
 	return rows
 }
 
-// print prints rows as a table; as JSON; or, if the terminal is too narrow for the table, as a few lines for each.
+// print prints rows as a table; as JSON; or, if the terminal is too narrow for the table, as a few
+// lines for each.
 func (r *listRun) print(rows []row, first bool) {
 	if r.format == "json" {
 		for _, row := range rows {
@@ -113,7 +114,8 @@ func (r *listRun) printJSON(row row) {
 	fmt.Fprintf(r.Out, "%s\n", line)
 }
 
-// describe returns what there is to say about a resource. guard is that of the nodes' clients; 0 if they have none.
+// describe returns what there is to say about a resource. guard is that of the nodes' clients; 0 if
+// they have none.
 func describe(h *redlock.Holding, nodes int, guard time.Duration) (lines []string) {
 	answered := nodes - len(h.Silent)
 	straggles := "on too few nodes to block other clients: "
@@ -150,8 +152,9 @@ func describe(h *redlock.Holding, nodes int, guard time.Duration) (lines []strin
 	return lines
 }
 
-// mayBeHold returns whether a writer's keys last longer than a TTL, which the guard limits. Nothing tells whether its work has ended: --once
-// stores the whole hold before the job, and token.DoneKey with it.
+// mayBeHold returns whether a writer's keys last longer than a TTL, which the guard limits. Nothing
+// tells whether its work has ended: --once stores the whole hold before the job, and token.DoneKey
+// with it.
 func mayBeHold(who *redlock.Holder, guard time.Duration) bool {
 	return !who.Since.IsZero() && !who.Reads && !who.Revoked && who.Left > cmp.Or(guard, cli.DefaultTTL)
 }
@@ -170,7 +173,8 @@ func lockName(h *redlock.Holding, who *redlock.Holder) string {
 	return printable(h.Resource)
 }
 
-// blockTogether returns whether entries leave no majority free. Readers do not count, as several may be on one node.
+// blockTogether returns whether entries leave no majority free. Readers do not count, as several
+// may be on one node.
 func blockTogether(entries []*redlock.Holder, nodes int) bool {
 	free := nodes
 	for _, e := range entries {
@@ -215,8 +219,8 @@ func holderName(h *redlock.Holder) string {
 	return printable(h.Label)
 }
 
-// printable returns a key or a label as it is, or quoted if it has characters that a terminal does not show, or obeys. Anybody who can write to
-// a node can write such a label.
+// printable returns a key or a label as it is, or quoted if it has characters that a terminal does
+// not show, or obeys. Anybody who can write to a node can write such a label.
 func printable(text string) string {
 	if quoted := strconv.Quote(text); strings.Contains(quoted, `\`) {
 		return quoted

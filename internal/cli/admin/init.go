@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// initTimeout is how long all nodes together may take. A search for locks in a large data set takes a while.
+// initTimeout is how long all nodes together may take. A search for locks in a large data set takes
+// a while.
 const initTimeout = time.Minute
 
 // initRun is one run of redlock init.

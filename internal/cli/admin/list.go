@@ -137,7 +137,8 @@ func (r *listRun) keepLooking(ctx context.Context, look func() error) {
 	}
 }
 
-// list prints the locks in batches, so that a million of them needs no more memory than their names.
+// list prints the locks in batches, so that a million of them needs no more memory than their
+// names.
 func (r *listRun) list(ctx context.Context, p *redlock.Pool, pattern string) error {
 	var rows []row
 	var silent []*redlock.NodeError

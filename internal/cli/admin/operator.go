@@ -1,4 +1,5 @@
-// Package admin has the commands for operators: init, ready, doctor, list, inspect and release. None of them takes a lock.
+// Package admin has the commands for operators: init, ready, doctor, list, inspect and release.
+// None of them takes a lock.
 package admin
 
 import (
@@ -77,7 +78,8 @@ func (o *operator) withNodes(run func(context.Context) error) error {
 	return run(ctx)
 }
 
-// awaitNodes shows on a terminal that the command waits for the nodes. It does so all the time, unless it waits for the user.
+// awaitNodes shows on a terminal that the command waits for the nodes. It does so all the time,
+// unless it waits for the user.
 func (o *operator) awaitNodes() { o.Log.BeginWait(cli.Wait{For: "the nodes to answer"}) }
 
 // withPool is withNodes with a pool. It refuses a part of a group.
@@ -96,7 +98,8 @@ func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) erro
 	})
 }
 
-// warnOfClusterServer says so if the only node is a server of a cluster. It would seem to have no locks.
+// warnOfClusterServer says so if the only node is a server of a cluster. It would seem to have no
+// locks.
 func (o *operator) warnOfClusterServer(ctx context.Context) {
 	if o.used || o.nodes.Len() > 1 || o.nodes.Entry(0).Server == nil {
 		return
@@ -115,7 +118,8 @@ func (o *operator) newPool(targets []target.Target, opts ...redlock.Option) (*re
 	return o.nodes.NewPool(targets, append(base, opts...)...)
 }
 
-// checkGroup returns an error if the user has not named all nodes of a group: the others could hold another lock.
+// checkGroup returns an error if the user has not named all nodes of a group: the others could hold
+// another lock.
 func (o *operator) checkGroup(ctx context.Context) error {
 	o.group, o.used = voters.AgreedSettings(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix)
 	if o.used && o.group.Nodes != o.nodes.Len() {
@@ -128,7 +132,8 @@ func (o *operator) checkGroup(ctx context.Context) error {
 	return nil
 }
 
-// keyspace names what the command looks at. With another prefix than the services', all that it says is about other locks.
+// keyspace names what the command looks at. With another prefix than the services', all that it
+// says is about other locks.
 func (o *operator) keyspace() string { return fmt.Sprintf("key prefix %q", o.prefix) }
 
 // hint says what the user may have meant if there is no lock.
@@ -153,7 +158,8 @@ func (o *operator) warnOfBestEffort(use *voters.BestEffortUse) {
 	o.Log.Printf("warning: node %s: %s", o.nodes.Addr(use.Node), cli.Reason(voters.UsedByBestEffort))
 }
 
-// hasMarker returns whether a node has a marker of the keyspace. That of redlock init has no agreement.
+// hasMarker returns whether a node has a marker of the keyspace. That of redlock init has no
+// agreement.
 func (o *operator) hasMarker(ctx context.Context) bool {
 	found := make(chan bool, o.nodes.Len())
 	for i, c := range o.nodes.Clients {
@@ -187,7 +193,8 @@ func (o *operator) reportSilent(nodes []*redlock.NodeError) {
 	}
 }
 
-// confirm asks the user. It returns nil if the answer is yes. noTerminal says what to do where nobody can answer.
+// confirm asks the user. It returns nil if the answer is yes. noTerminal says what to do where
+// nobody can answer.
 func (o *operator) confirm(ctx context.Context, question, noTerminal string) error {
 	if !cli.IsTerminal(o.In) {
 		return cli.Usagef("there is no terminal to ask: %s", noTerminal)

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// readyDialTimeout applies unless a URL has a dial_timeout. On new servers no wait begins before every node has answered or timed out,
-// and that has to fit into one probe.
+// readyDialTimeout applies unless a URL has a dial_timeout. On new servers no wait begins before
+// every node has answered or timed out, and that has to fit into one probe.
 const readyDialTimeout = 2 * time.Second
 
 // searchInterval is the pause between two searches for the server of --node.
@@ -92,7 +92,8 @@ func (r *readyRun) run(ctx context.Context) error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	// patience is for one check: to connect, as long again for the nodes that did, and a slow answer.
+	// patience is for one check: to connect, as long again for the nodes that did, and a slow
+	// answer.
 	var patience time.Duration
 	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration {
 		timeout := cmp.Or(max(0, given), readyDialTimeout)
@@ -133,8 +134,8 @@ func (r *readyRun) run(ctx context.Context) error {
 	return nil
 }
 
-// wanted returns the nodes that must vote. A server of a group may still be starting, so it is looked for until --wait is over. That
-// time is taken from r.wait.
+// wanted returns the nodes that must vote. A server of a group may still be starting, so it is
+// looked for until --wait is over. That time is taken from r.wait.
 func (r *readyRun) wanted(ctx context.Context) (nodes []int, err error) {
 	if !r.given("node") {
 		for i := range r.nodes.Len() {
@@ -192,8 +193,8 @@ func (r *readyRun) options() []redlock.Option {
 	return append(opts, r.nodeTimeout.Options()...)
 }
 
-// await returns nil once the wanted nodes vote. However short --wait is, the pool has patience to do its part for them: otherwise
-// repeated probes would never get further.
+// await returns nil once the wanted nodes vote. However short --wait is, the pool has patience to
+// do its part for them: otherwise repeated probes would never get further.
 func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, patience time.Duration) error {
 	r.Log.BeginWait(cli.Wait{For: "votes", Limit: r.wait, Detail: func() string {
 		var nodes []redlock.NodeStats
@@ -220,7 +221,8 @@ func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, 
 	}}))
 }
 
-// singleNodeAdvice says what to do if the only node waits, because the next probe will count from the start.
+// singleNodeAdvice says what to do if the only node waits, because the next probe will count from
+// the start.
 func singleNodeAdvice(nodes []redlock.NodeStats, wait time.Duration) string {
 	if len(nodes) > 1 || nodes[0].VotesIn == 0 {
 		return ""

@@ -99,8 +99,8 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 		}
 	}
 
-	// 3. Revoke it on all nodes, also if that was done before: an earlier run may have been interrupted. With fewer than a majority, its holder
-	// would keep it.
+	// 3. Revoke it on all nodes, also if that was done before: an earlier run may have been
+	// interrupted. With fewer than a majority, its holder would keep it.
 	left := time.Duration(0)
 	for _, holder := range losers {
 		left = max(left, holder.Left)
@@ -114,7 +114,8 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	return nil
 }
 
-// clearLeftover revokes a long key on a minority, which has missed its release or got it back with old data. It costs those nodes' votes.
+// clearLeftover revokes a long key on a minority, which has missed its release or got it back with
+// old data. It costs those nodes' votes.
 func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who *redlock.Holder) error {
 	if !r.yes {
 		if err := r.confirm(ctx, fmt.Sprintf("Revoke the leftover keys of %s?", holderName(who)), "look at the holder above, and give --yes"); err != nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// A readiness probe knows its own server, but a list has only the way to a cluster or to Sentinels. This file finds the nodes that such a
-// server stands for: those of its master. A replica that was ready before its shard votes would let a rolling restart go on to the next
-// shard too early.
+// A readiness probe knows its own server, but a list has only the way to a cluster or to Sentinels.
+// This file finds the nodes that such a server stands for: those of its master. A replica that was
+// ready before its shard votes would let a rolling restart go on to the next shard too early.
 
 // member is a server of a cluster, or a master or replica under Sentinels.
 type member struct {
@@ -26,8 +26,9 @@ type member struct {
 	node  int      // its Sentinels' node, or the first one of its cluster
 }
 
-// nodesOfServer returns the nodes that a server waits for: none if its shard has no slot that votes. It connects only to servers that a
-// group names, so a misspelt name gets no password. An ExitError says that no group has such a server.
+// nodesOfServer returns the nodes that a server waits for: none if its shard has no slot that
+// votes. It connects only to servers that a group names, so a misspelt name gets no password. An
+// ExitError says that no group has such a server.
 func nodesOfServer(ctx context.Context, nodes *cli.Nodes, name string) ([]int, error) {
 	// 1. Ask each group for its servers.
 	var members []member
@@ -144,7 +145,8 @@ func askAny(ctx context.Context, c *cluster.Description, addrs []string) (text s
 	return "", reason.Of(err)
 }
 
-// clusterRow is a row of CLUSTER NODES: <id> <ip>:<port>@<bus port>[,<hostname>[,...]] <flags> <master's id, or -> ...
+// clusterRow is a row of CLUSTER NODES: <id> <ip>:<port>@<bus port>[,<hostname>[,...]] <flags>
+// <master's id, or -> ...
 type clusterRow struct {
 	id, master string
 	addrs      []string

@@ -20,7 +20,8 @@ import (
 func TestAServerOfAClusterWaitsForTheSlotsOfItsShard(t *testing.T) { synctest.Test(t, testShards) }
 
 func testShards(t *testing.T) {
-	// 1. The slots 2019 and 7481 are on server 0, whose replica is 3, and 12942 is on 2. Server 4 is down.
+	// 1. The slots 2019 and 7481 are on server 0, whose replica is 3, and 12942 is on 2. Server 4
+	// is down.
 	addrs := []string{"127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003", "127.0.0.1:7004"}
 	rows := []string{
 		"@1 %smaster - 0 0 1 connected 0-8000",

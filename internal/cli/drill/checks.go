@@ -11,7 +11,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// keepsRenewing returns whether the lock is still held after more than a TTL, with renewals on no more than n nodes.
+// keepsRenewing returns whether the lock is still held after more than a TTL, with renewals on no
+// more than n nodes.
 func (s *scenarioRun) keepsRenewing(c *client, lock interface{ Valid() bool }, n int) bool {
 	from, began := len(c.events), time.Now()
 	renewed := func(ev redlock.Event) bool {
@@ -41,7 +42,8 @@ func (s *scenarioRun) rejoins(i int, a, b *client, lock *redlocktest.RecordedLoc
 	return s.waitFor("the node's restart delay", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && s.isEverywhere(lock) })
 }
 
-// checkFast takes and releases another lock some times, and checks that half of the rounds take less than limit.
+// checkFast takes and releases another lock some times, and checks that half of the rounds take
+// less than limit.
 func (s *scenarioRun) checkFast(c *client, limit time.Duration, why string) {
 	const rounds = 20
 	var took []time.Duration
@@ -67,7 +69,8 @@ func (s *scenarioRun) checkFast(c *client, limit time.Duration, why string) {
 	s.promise("fast", fmt.Sprintf("%s: half of %d rounds took less than %s", why, rounds, ms(limit)), ok)
 }
 
-// checkShutOut stops the contender, and checks that it got no lock while holder still had it. A nil holder never loses the lock.
+// checkShutOut stops the contender, and checks that it got no lock while holder still had it. A nil
+// holder never loses the lock.
 func (s *scenarioRun) checkShutOut(r *contender, holder *client) {
 	r.stop()
 	at, tries := r.firstSuccess()
@@ -112,8 +115,8 @@ func (s *scenarioRun) lossOf(token string) (loss redlocktest.Record, found bool)
 	return loss, found
 }
 
-// checkBlocked stops the contender, and checks that it got no lock after since, when a majority went away. An answer from before may arrive
-// up to a node timeout later.
+// checkBlocked stops the contender, and checks that it got no lock after since, when a majority
+// went away. An answer from before may arrive up to a node timeout later.
 func (s *scenarioRun) checkBlocked(r *contender, since time.Time) {
 	r.stop()
 	in := r.succeededAfter(since.Add(s.nodeTimeout.needed(s.ttl)))

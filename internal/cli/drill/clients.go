@@ -28,7 +28,8 @@ type client struct {
 	measuring sync.WaitGroup
 }
 
-// newClient makes a client. A proxy in front of each node can break its connections without touching the node.
+// newClient makes a client. A proxy in front of each node can break its connections without
+// touching the node.
 func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option) (*client, error) {
 	c := &client{name: name, quiet: quiet, record: s.history.Client(name)}
 	s.clients = append(s.clients, c)
@@ -59,8 +60,8 @@ func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option)
 	return c, nil
 }
 
-// behind returns t with its connections behind a link. A slot also looks for its master through its own link, so a fault stays with one
-// node, even if slots share a master or move.
+// behind returns t with its connections behind a link. A slot also looks for its master through its
+// own link, so a fault stays with one node, even if slots share a master or move.
 func behind(l *link, t target.Target) target.Target {
 	through := func(direct *redis.Options) *redis.Options {
 		o := *direct
@@ -201,7 +202,8 @@ func (s *scenarioRun) handOver(a, b *client, lock *redlocktest.RecordedLock) {
 	s.promise("next", "after the release, the next client gets the lock", ok)
 }
 
-// contender tries to get the lock again and again, in its own goroutine. stop ends that goroutine and waits for it.
+// contender tries to get the lock again and again, in its own goroutine. stop ends that goroutine
+// and waits for it.
 type contender struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup

@@ -16,7 +16,8 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 )
 
-// nodeCommands are the user's commands that stop, start and fail over a node. sh runs them, with the node in place of {node} and the like.
+// nodeCommands are the user's commands that stop, start and fail over a node. sh runs them, with
+// the node in place of {node} and the like.
 type nodeCommands struct {
 	stop, start string
 	failover    string
@@ -32,7 +33,8 @@ var (
 
 func (c nodeCommands) isEmpty() bool { return c.stop+c.start+c.failover == "" }
 
-// check refuses commands that do not say for which node they are, or that the shell would read in another way.
+// check refuses commands that do not say for which node they are, or that the shell would read in
+// another way.
 func (c nodeCommands) check(o *userNodes) error {
 	if (c.stop == "") != (c.start == "") {
 		return cli.Usagef("give both --stop-cmd and --start-cmd, because the drill must start every node that it stops")
@@ -70,8 +72,9 @@ func expand(text string, i int, addr string) string {
 	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", addr).Replace(text)
 }
 
-// run runs a command for node i. If it fails, the error has its output, without the passwords of the nodes' URLs. If the drill is
-// interrupted, run still waits for the command. Otherwise a slow stop could come after the drill has started the node again.
+// run runs a command for node i. If it fails, the error has its output, without the passwords of
+// the nodes' URLs. If the drill is interrupted, run still waits for the command. Otherwise a slow
+// stop could come after the drill has started the node again.
 func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
@@ -81,7 +84,8 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-c", expand(text, i, addr))
 
-	// Write the output to a file. A server that the command has started may never close a pipe, and Run would wait for that.
+	// Write the output to a file. A server that the command has started may never close a pipe, and
+	// Run would wait for that.
 	out, err := os.CreateTemp("", "redlock-drill")
 	if err != nil {
 		return err

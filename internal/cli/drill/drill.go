@@ -1,8 +1,9 @@
 // Package drill has the commands drill and report.
 //
-// A drill plays scenarios, each in a scenarioRun. A scenario injects faults (faults.go) between its clients and a nodeSet, and checks
-// promises (checks.go). scenarios.go lists those that have a name, and play.go runs them. A drill without a name plays the tour
-// (scenarios_tour.go), whose introduction and summary are in tour.go.
+// A drill plays scenarios, each in a scenarioRun. A scenario injects faults (faults.go) between its
+// clients and a nodeSet, and checks promises (checks.go). scenarios.go lists those that have a
+// name, and play.go runs them. A drill without a name plays the tour (scenarios_tour.go), whose
+// introduction and summary are in tour.go.
 package drill
 
 import (
@@ -56,7 +57,8 @@ type drillOptions struct {
 // Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
 func Commands(s cli.Streams) []*cobra.Command { return CommandsWith()(s) }
 
-// CommandsWith is Commands with more options for the drill's pools. Tests break the lock with these, or give the nodes more time.
+// CommandsWith is Commands with more options for the drill's pools. Tests break the lock with
+// these, or give the nodes more time.
 func CommandsWith(opts ...redlock.Option) cli.Group {
 	return func(s cli.Streams) []*cobra.Command {
 		return []*cobra.Command{newDrill(s.Out, s.Log, opts), newReport(s.Log), newHolder(s.In, s.Out)}
@@ -119,7 +121,8 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	return cmd
 }
 
-// run runs the drills. It returns nil only if all promises were kept. Otherwise the error has the exit code.
+// run runs the drills. It returns nil only if all promises were kept. Otherwise the error has the
+// exit code.
 func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if o.list || len(o.names) == 1 && o.names[0] == "list" {
 		return listScenarios(w)

@@ -45,7 +45,8 @@ func tookText(began time.Time) string {
 	return ""
 }
 
-// checkReachable returns an error if one of the user's nodes does not answer, although the drill has not stopped it.
+// checkReachable returns an error if one of the user's nodes does not answer, although the drill
+// has not stopped it.
 func (s *scenarioRun) checkReachable(ctx context.Context) error {
 	o, real := s.nodes.(*userNodes)
 	if !real {
@@ -86,7 +87,8 @@ func (s *scenarioRun) startNode(ctx context.Context, i int) error {
 	return nil
 }
 
-// startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for each node that stays away.
+// startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for
+// each node that stays away.
 func (s *scenarioRun) startStopped() error {
 	if s.maxStopped == 0 {
 		return nil
@@ -149,8 +151,8 @@ func (s *scenarioRun) breakLinks(f linkFault, nodes []int, clients ...*client) (
 	}
 }
 
-// record adds a fault or its end to the history. If i is negative, it is one of the client; if c is nil, one of the node; else one of
-// their connection.
+// record adds a fault or its end to the history. If i is negative, it is one of the client; if c is
+// nil, one of the node; else one of their connection.
 func (s *scenarioRun) record(kind redlocktest.Kind, what string, i int, c *client) {
 	r := redlocktest.Record{Kind: kind, Text: what}
 	if i >= 0 {

@@ -19,13 +19,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// The paused holder is a process of its own: this program with a hidden command. It reads requests from its standard input and writes
-// replies to its standard output, as lines of JSON. It ends when its input ends. The nodes' URLs are in a request, so nobody can read their
-// passwords in the list of processes.
+// The paused holder is a process of its own: this program with a hidden command. It reads requests
+// from its standard input and writes replies to its standard output, as lines of JSON. It ends when
+// its input ends. The nodes' URLs are in a request, so nobody can read their passwords in the list
+// of processes.
 
 const holderCommand = "drill-holder"
 
-// holderRequest is what the drill sends to the holder's process. The first one has the settings, the others say what to do.
+// holderRequest is what the drill sends to the holder's process. The first one has the settings,
+// the others say what to do.
 type holderRequest struct {
 	Nodes    cli.NodeList
 	TTL      time.Duration
@@ -158,7 +160,8 @@ func (s *scenarioRun) startHolder() (*holderProcess, error) {
 	}
 	p := &holderProcess{cmd: exec.Command(self, holderCommand)}
 	p.cmd.Stderr = &p.stderr
-	// This way the holder does not get the terminal's signals, and Linux kills it if the drill dies.
+	// This way the holder does not get the terminal's signals, and Linux kills it if the drill
+	// dies.
 	p.cmd.SysProcAttr = cli.GroupAttr()
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -180,7 +183,8 @@ func (p *holderProcess) ask(message any) (holderReply, error) {
 	return p.receive()
 }
 
-// receive waits for an answer. pausedHolder kills the process if the drill is interrupted, so receive then returns.
+// receive waits for an answer. pausedHolder kills the process if the drill is interrupted, so
+// receive then returns.
 func (p *holderProcess) receive() (holderReply, error) {
 	var a holderReply
 	if err := p.out.Decode(&a); err != nil {
@@ -189,7 +193,8 @@ func (p *holderProcess) receive() (holderReply, error) {
 	return a, nil
 }
 
-// stop ends the process. The process gets time to record how long it stood still; after that stop kills it.
+// stop ends the process. The process gets time to record how long it stood still; after that stop
+// kills it.
 func (p *holderProcess) stop() {
 	_ = resume(p.cmd.Process.Pid) // a paused process does not notice the end of its input
 	_ = p.in.Close()

@@ -9,11 +9,12 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// drillPrefix begins all keys of drills. Drills have short restart guards, and the user's locks must not get these.
+// drillPrefix begins all keys of drills. Drills have short restart guards, and the user's locks
+// must not get these.
 const drillPrefix = "lock:drill:"
 
-// keyspace has the settings that all clients of a drill must share. Each keyspace has its own prefix, so drills with other settings can use
-// the same nodes.
+// keyspace has the settings that all clients of a drill must share. Each keyspace has its own
+// prefix, so drills with other settings can use the same nodes.
 type keyspace struct {
 	Nodes    int
 	Guard    time.Duration // WithRestartGuard of the clients
@@ -28,7 +29,8 @@ func (k keyspace) keys() protocol.Keyspace {
 	return protocol.Keyspace(name + ":")
 }
 
-// options returns the pool's options for a client of the keyspace. The library logs nothing, because the drill prints the events.
+// options returns the pool's options for a client of the keyspace. The library logs nothing,
+// because the drill prints the events.
 func (k keyspace) options() []redlock.Option {
 	return []redlock.Option{redlock.WithKeyPrefix(string(k.keys())), redlock.WithRestartGuard(k.Guard), redlock.WithFailover(k.Failover),
 		redlock.WithLogger(nil)}

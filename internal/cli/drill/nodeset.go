@@ -11,12 +11,14 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// nodeSet is the nodes of a drill, and what a scenario can do to them. Nodes are numbered from 0 here, and from 1 in messages.
+// nodeSet is the nodes of a drill, and what a scenario can do to them. Nodes are numbered from 0
+// here, and from 1 in messages.
 type nodeSet interface {
 	Len() int
 	Addr(i int) string // as events name the node
 	Target(i int) target.Target
-	// servers returns how many different servers the nodes have: slots of a cluster may share a master.
+	// servers returns how many different servers the nodes have: slots of a cluster may share a
+	// master.
 	servers() int
 	unsupported(p capability) string // why these nodes do not have it; "" if they do
 	stop(ctx context.Context, i int) error
@@ -25,8 +27,8 @@ type nodeSet interface {
 	hasKey(ctx context.Context, i int, key string) (bool, error)
 	stepClock(i int, d time.Duration)
 	stopReplication(i int) error // the node's replica gets no more writes
-	// failOver promotes the node's replica. Open connections stay with the old master until demote is called. If demote is nil, somebody
-	// else demotes it.
+	// failOver promotes the node's replica. Open connections stay with the old master until demote
+	// is called. If demote is nil, somebody else demotes it.
 	failOver(ctx context.Context, i int) (demote func() error, err error)
 	Close()
 }
@@ -43,8 +45,8 @@ func fullMargin(nodes nodeSet) int {
 	return max(0, nodes.servers()+majorityOf(nodes.Len())-nodes.Len()-1)
 }
 
-// capability is something that a scenario must be able to do to the nodes. Faults of the network need none, because each client has its own
-// proxies.
+// capability is something that a scenario must be able to do to the nodes. Faults of the network
+// need none, because each client has its own proxies.
 type capability int
 
 const (

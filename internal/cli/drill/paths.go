@@ -12,8 +12,8 @@ import (
 // namedFile is a path from the command line, and what errors call it.
 type namedFile struct{ name, path string }
 
-// checkOutputs returns an error if an output cannot be written, or would overwrite an input or another output. So the drill fails before it
-// begins, not at its end. It changes no file.
+// checkOutputs returns an error if an output cannot be written, or would overwrite an input or
+// another output. So the drill fails before it begins, not at its end. It changes no file.
 func (o *drillOptions) checkOutputs(tls cli.TLSFiles) error {
 	taken := []namedFile{{"--cacert", tls.CACert}, {"--cert", tls.Cert}, {"--key", tls.Key}}
 	if o.nodesFile != nil {
@@ -53,7 +53,8 @@ func touch(path string) (undo func(), err error) {
 	}, f.Close()
 }
 
-// checkApart returns an error if writing out would overwrite other, by whatever links and spellings. Devices and pipes may be shared.
+// checkApart returns an error if writing out would overwrite other, by whatever links and
+// spellings. Devices and pipes may be shared.
 func checkApart(out, other namedFile) error {
 	a, errA := os.Stat(out.path)
 	b, errB := os.Stat(other.path)

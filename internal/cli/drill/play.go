@@ -63,8 +63,8 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 	return o.finish(ctx, line, outcomes, time.Since(began))
 }
 
-// checkPossible returns an error if a scenario that the user named cannot run, because a pipeline must not take that for a success. With
-// "all", one possible scenario is enough.
+// checkPossible returns an error if a scenario that the user named cannot run, because a pipeline
+// must not take that for a success. With "all", one possible scenario is enough.
 func checkPossible(chosen []scenario, f nodeSet, all bool) error {
 	possible := false
 	for _, sc := range chosen {
@@ -141,7 +141,8 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	return out
 }
 
-// openNodes returns the user's nodes, or starts embedded ones if the list is empty. The caller closes them.
+// openNodes returns the user's nodes, or starts embedded ones if the list is empty. The caller
+// closes them.
 func (o *drillOptions) openNodes(ctx context.Context, list cli.NodeList, space keyspace) (nodeSet, error) {
 	if len(list.URLs) == 0 {
 		return startEmbedded()
@@ -149,8 +150,8 @@ func (o *drillOptions) openNodes(ctx context.Context, list cli.NodeList, space k
 	return openUserNodes(ctx, list, space, o.commands, o.allowOutage)
 }
 
-// run plays a scenario, and starts the nodes that it has left stopped. It returns whether the scenario came to its end. If a broken promise
-// ended it early, that is no error.
+// run plays a scenario, and starts the nodes that it has left stopped. It returns whether the
+// scenario came to its end. If a broken promise ended it early, that is no error.
 func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	if sc.maxStopped != nil {
 		s.maxStopped = sc.maxStopped(s.nodes.Len())
@@ -186,7 +187,8 @@ func (s *scenarioRun) printIntro(sc scenario) {
 	s.timeline.header("seconds", "what", "what the lock says")
 }
 
-// printSharing says so if slots share a master, because the drill's faults of one node are then milder than real ones.
+// printSharing says so if slots share a master, because the drill's faults of one node are then
+// milder than real ones.
 func (s *scenarioRun) printSharing() {
 	if s.nodes.servers() < s.nodes.Len() {
 		s.timeline.text(plain, "The drill's %d slots are on only %d of the masters, so one real failure can take several votes. Your own locks have",

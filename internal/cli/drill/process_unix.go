@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setOwnGroup makes a command a process group, so that it does not get the terminal's signals. The whole group is killed if the command's
-// context ends.
+// setOwnGroup makes a command a process group, so that it does not get the terminal's signals. The
+// whole group is killed if the command's context ends.
 func setOwnGroup(c *exec.Cmd) {
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error { return unix.Kill(-c.Process.Pid, unix.SIGKILL) }
@@ -22,7 +22,8 @@ func setOwnGroup(c *exec.Cmd) {
 // canPause says that this system can stop and continue a process.
 const canPause = true
 
-// pause stops a process. It returns once the process has stopped, which is a moment after the signal.
+// pause stops a process. It returns once the process has stopped, which is a moment after the
+// signal.
 func pause(pid int) error {
 	if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 		return err

@@ -73,7 +73,8 @@ func runReport(paths []string, out, title string, log *cli.Logger) error {
 	return nil
 }
 
-// distinct returns the first path to each file. The records of a file that is read twice would break the rules.
+// distinct returns the first path to each file. The records of a file that is read twice would
+// break the rules.
 func distinct(paths []string) (kept []string) {
 	var seen []os.FileInfo
 	for _, path := range paths {
@@ -88,7 +89,8 @@ func distinct(paths []string) (kept []string) {
 	return kept
 }
 
-// isHistory returns whether path is a regular file that begins with a record, as the first of "-o *.jsonl" does.
+// isHistory returns whether path is a regular file that begins with a record, as the first of "-o
+// *.jsonl" does.
 func isHistory(path string) bool {
 	const begin = `{"at":`
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {

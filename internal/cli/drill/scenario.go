@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// scenarioRun is one run of a scenario. Its goroutine does and prints everything. Observers and contenders only send events to it.
+// scenarioRun is one run of a scenario. Its goroutine does and prints everything. Observers and
+// contenders only send events to it.
 type scenarioRun struct {
 	ctx         context.Context
 	nodes       nodeSet
@@ -29,7 +30,8 @@ type scenarioRun struct {
 	events      chan clientEvent
 	clients     []*client
 	opts        []redlock.Option
-	// connected says that events are shown from now on; waitReady sets it once all nodes have voted for all clients.
+	// connected says that events are shown from now on; waitReady sets it once all nodes have voted
+	// for all clients.
 	connected bool
 	timeline  *timeline
 	names     *strings.Replacer // addresses to "node 1"
@@ -43,7 +45,8 @@ type clientEvent struct {
 	event  redlock.Event
 }
 
-// errEnded ends a scenario that cannot go on because a promise was broken. Any other error means that the drill could not do its work.
+// errEnded ends a scenario that cannot go on because a promise was broken. Any other error means
+// that the drill could not do its work.
 var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
@@ -60,10 +63,12 @@ func (s *scenarioRun) majority() int { return majorityOf(s.nodes.Len()) }
 // minority returns how many nodes may fail.
 func (s *scenarioRun) minority() int { return s.nodes.Len() - s.majority() }
 
-// patience returns how long a step waits for something that must happen. It is long enough for a node to get its vote back.
+// patience returns how long a step waits for something that must happen. It is long enough for a
+// node to get its vote back.
 func (s *scenarioRun) patience() time.Duration { return s.ttl + s.keyspace.voteDelay() + 2*time.Second }
 
-// waitFor shows events until done returns true, or until the time is over. It returns whether done returned true.
+// waitFor shows events until done returns true, or until the time is over. It returns whether done
+// returned true.
 func (s *scenarioRun) waitFor(what string, within time.Duration, done func() bool) bool {
 	defer s.timeline.await(what, within)()
 	end := time.NewTimer(within)
@@ -84,7 +89,8 @@ func (s *scenarioRun) waitFor(what string, within time.Duration, done func() boo
 	return true
 }
 
-// promise records whether a promise was kept, and returns that. After an interruption it records nothing, because that may be the reason.
+// promise records whether a promise was kept, and returns that. After an interruption it records
+// nothing, because that may be the reason.
 func (s *scenarioRun) promise(name, text string, kept bool) bool {
 	if s.ctx.Err() == nil {
 		s.results = append(s.results, result{name, text, kept})

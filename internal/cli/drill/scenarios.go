@@ -64,7 +64,8 @@ var scenarios = []scenario{
 		estimate: ttls(8), run: contend},
 }
 
-// contestedScenario begins when client A has the lock on all nodes, and client B tries to get it all the time.
+// contestedScenario begins when client A has the lock on all nodes, and client B tries to get it
+// all the time.
 type contestedScenario func(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error
 
 // withContender sets up a contestedScenario and runs it.
@@ -105,7 +106,8 @@ func listScenarios(w io.Writer) error {
 	return nil
 }
 
-// selectScenarios returns the scenarios with these names, in this order. The name "all" means all of them.
+// selectScenarios returns the scenarios with these names, in this order. The name "all" means all
+// of them.
 func selectScenarios(names []string) (chosen []scenario, all bool, err error) {
 	if slices.Contains(names, "all") {
 		return scenarios, true, nil

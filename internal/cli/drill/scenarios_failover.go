@@ -7,7 +7,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// failedOver is a fault that lasts until the new master votes: a lock may live on the old master for a while, and be lost only then.
+// failedOver is a fault that lasts until the new master votes: a lock may live on the old master
+// for a while, and be lost only then.
 const failedOver = "failed over"
 
 // onlyNode is the first node of a set, as if there were no others.
@@ -16,8 +17,9 @@ type onlyNode struct{ nodeSet }
 func (onlyNode) Len() int     { return 1 }
 func (onlyNode) servers() int { return 1 }
 
-// failover promotes a replica that does not know a held lock: first of one node among several, then of a lock's only node. Of the user's
-// nodes, it fails over just one: their own locks need a while before they can survive the next failover.
+// failover promotes a replica that does not know a held lock: first of one node among several, then
+// of a lock's only node. Of the user's nodes, it fails over just one: their own locks need a while
+// before they can survive the next failover.
 func failover(s *scenarioRun) error {
 	if s.nodes.Len() > 1 {
 		if err := s.withStaleReplica(failOverOne); err != nil || s.nodes.unsupported(canStopReplication) != "" {
@@ -52,7 +54,8 @@ func failOverOne(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r
 
 // failOverOnly fails over the only node. The new master does not know the lock.
 func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-	// 1. Client A renews its lock on the old master until it reaches the new one. Client B tries on the new one all the time.
+	// 1. Client A renews its lock on the old master until it reaches the new one. Client B tries on
+	// the new one all the time.
 	from, deadline := len(a.events), lock.ValidUntil()
 	began, err := s.failOver(0, b)
 	if err != nil {
@@ -94,7 +97,8 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	return nil
 }
 
-// withStaleReplica plays a scenario whose lock the replica of the last node does not know, if the drill can arrange that.
+// withStaleReplica plays a scenario whose lock the replica of the last node does not know, if the
+// drill can arrange that.
 func (s *scenarioRun) withStaleReplica(play contestedScenario) error {
 	return withClients(func(s *scenarioRun, a, b *client) error {
 		if s.nodes.unsupported(canStopReplication) == "" {
@@ -107,8 +111,8 @@ func (s *scenarioRun) withStaleReplica(play contestedScenario) error {
 	})(s)
 }
 
-// failOver promotes a replica of node i. Client B reaches the new master at once. Client A stays with the old master until that is demoted,
-// shortly before the failover time ends.
+// failOver promotes a replica of node i. Client B reaches the new master at once. Client A stays
+// with the old master until that is demoted, shortly before the failover time ends.
 func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 	s.step("fail over", "node %d: a replica becomes the master; it may not know client A's lock", i+1)
 	s.record(redlocktest.Fault, failedOver, i, nil)

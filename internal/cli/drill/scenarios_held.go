@@ -107,7 +107,8 @@ func clocks(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *con
 		s.record(redlocktest.Fault, "clock set", i, nil)
 		s.nodes.stepClock(i, step)
 		s.record(redlocktest.Healed, "clock set", i, nil)
-		// If a client is too busy to ask the other nodes in time, it blames its own clock, and takes no new locks.
+		// If a client is too busy to ask the other nodes in time, it blames its own clock, and
+		// takes no new locks.
 		seen := func(ev redlock.Event) bool {
 			return ev.Name == "clock_stepped" && (ev.Node == s.nodes.Addr(i) || ev.Node == "")
 		}

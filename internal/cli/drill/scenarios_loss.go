@@ -44,8 +44,9 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 	r := s.startContender(b)
 	defer r.stop()
 
-	// Nodes m to n-1 are stopped, and node m-1 forgets the lock. Together they are a majority that does not know client A's lock. Client A
-	// must not reach them, or it would give them the lock again.
+	// Nodes m to n-1 are stopped, and node m-1 forgets the lock. Together they are a majority that
+	// does not know client A's lock. Client A must not reach them, or it would give them the lock
+	// again.
 	s.step("cut", "client A off from all nodes, so that it cannot give them the lock again")
 	repair := s.breakLinks(cutOff, s.lastNodes(n), a)
 	s.step("restart", "node %d, which has client A's lock, and start the others", m)
@@ -83,7 +84,8 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 	return nil
 }
 
-// frozenMajority freezes a majority until the lock has ended. After that the nodes execute the requests of that time.
+// frozenMajority freezes a majority until the lock has ended. After that the nodes execute the
+// requests of that time.
 func frozenMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
 	s.step("freeze", "%d of %d nodes, for both clients", s.majority(), s.nodes.Len())
 	repair := s.breakLinks(frozen, s.lastNodes(s.majority()), s.clients...)

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// The tour: a short scenario with all steps on one lock. A step begins right after the event that the previous one waited for, so it is
-// printed with timeline.step, ahead of any pending events.
+// The tour: a short scenario with all steps on one lock. A step begins right after the event that
+// the previous one waited for, so it is printed with timeline.step, ahead of any pending events.
 
 // tourOn returns the tour for these nodes. It is not in scenarios, so no name selects it.
 func tourOn(nodes nodeSet) scenario {
@@ -26,7 +26,8 @@ func tourOn(nodes nodeSet) scenario {
 // tourSteps begin when client A has the lock on all nodes, and client B has tried once to get it.
 type tourSteps func(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) error
 
-// begin does not call waitReady: the tour shows how the lock itself waits for the nodes, and why it fails without them.
+// begin does not call waitReady: the tour shows how the lock itself waits for the nodes, and why it
+// fails without them.
 func (play tourSteps) begin(s *scenarioRun) error {
 	if err := s.checkAccess(); err != nil {
 		s.timeline.event(time.Now(), red, "not acquired", "%v", err)
@@ -52,8 +53,8 @@ func (play tourSteps) begin(s *scenarioRun) error {
 		s.promise("acquire", "a free lock is acquired", false)
 		return errEnded
 	}
-	// A majority is enough for the lock, so the other nodes' answers may still be on their way. One that has restarted or failed over
-	// since the last drill must get its vote first.
+	// A majority is enough for the lock, so the other nodes' answers may still be on their way. One
+	// that has restarted or failed over since the last drill must get its vote first.
 	full := s.waitFor(votes, tourPatience(s), func() bool { return lock.Margin() == fullMargin(s.nodes) })
 	s.showPending()
 	s.timeline.event(time.Now(), plain, "margin", "%d: %s", lock.Margin(), marginText(lock.Margin()))
@@ -66,7 +67,8 @@ func (play tourSteps) begin(s *scenarioRun) error {
 	return play(s, a, b, lock)
 }
 
-// tourPatience returns how long a step waits for something that must happen. It is long enough for a node to get its vote back.
+// tourPatience returns how long a step waits for something that must happen. It is long enough for
+// a node to get its vote back.
 func tourPatience(s *scenarioRun) time.Duration { return 2*s.ttl + time.Second }
 
 // tourWithoutFaults waits for a renewal. Then A releases the lock, and B gets it.
@@ -94,7 +96,8 @@ func tourWithFaults(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock
 	return tourMajority(s, a, b, lock)
 }
 
-// tourMinority stops two nodes, one after the other, and starts them again. The lock must stay held.
+// tourMinority stops two nodes, one after the other, and starts them again. The lock must stay
+// held.
 func tourMinority(s *scenarioRun, a *client, lock *redlocktest.RecordedLock) error {
 	first := len(a.events) // "degraded" need not come again for the second node
 	for _, step := range []struct {
@@ -126,7 +129,8 @@ func tourMinority(s *scenarioRun, a *client, lock *redlocktest.RecordedLock) err
 	return nil
 }
 
-// tourMajority takes three nodes away. The lock must end, and its holder must learn that before another client could get it.
+// tourMajority takes three nodes away. The lock must end, and its holder must learn that before
+// another client could get it.
 func tourMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) error {
 	told := make(chan time.Time, 1)
 	defer context.AfterFunc(lock.Context(), func() { told <- time.Now() })()
@@ -166,7 +170,8 @@ func tourMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) 
 	return tourRecovery(s, a)
 }
 
-// tourRecovery starts the stopped nodes, and takes and releases the lock. Its key must be left nowhere, not even on the node that was frozen.
+// tourRecovery starts the stopped nodes, and takes and releases the lock. Its key must be left
+// nowhere, not even on the node that was frozen.
 func tourRecovery(s *scenarioRun, a *client) error {
 	var lock *redlocktest.RecordedLock
 	ok := restart(s, 2, 4)
@@ -230,7 +235,8 @@ func isRefused(s *scenarioRun, c *client, want error) bool {
 	return errors.Is(err, want)
 }
 
-// waitForEvent shows events up to c's next one of that name. It returns false if none comes in time.
+// waitForEvent shows events up to c's next one of that name. It returns false if none comes in
+// time.
 func waitForEvent(s *scenarioRun, c *client, what, name string) bool {
 	from := len(c.events)
 	return s.waitFor(what, tourPatience(s), func() bool { return c.hasEventSince(from, hasName(name)) })
@@ -240,7 +246,8 @@ func hasName(name string) func(redlock.Event) bool {
 	return func(ev redlock.Event) bool { return ev.Name == name }
 }
 
-// freezeNode makes a node hang for all clients, until thaw is called. The tour has faults only on embedded nodes.
+// freezeNode makes a node hang for all clients, until thaw is called. The tour has faults only on
+// embedded nodes.
 func freezeNode(s *scenarioRun, i int) (thaw func()) {
 	node := s.nodes.(*embeddedNodes).nodes.Node(i)
 	s.record(redlocktest.Fault, frozen.name, i, nil)

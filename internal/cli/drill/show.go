@@ -64,8 +64,9 @@ func (s *scenarioRun) show(ev redlock.Event) {
 	}
 }
 
-// isAboutTheDrill returns whether a warning is due to the drill's own settings: it has a failover time only where it fails over, and the
-// least ACL rule has no channels for its prefix. The user's locks are not concerned.
+// isAboutTheDrill returns whether a warning is due to the drill's own settings: it has a failover
+// time only where it fails over, and the least ACL rule has no channels for its prefix. The user's
+// locks are not concerned.
 func isAboutTheDrill(warning error) bool {
 	return errors.Is(warning, reason.UnexpectedReplicas) || errors.Is(warning, reason.NoWakeUps)
 }
@@ -80,7 +81,8 @@ func (s *scenarioRun) unlock(l *redlocktest.RecordedLock) bool {
 	return true
 }
 
-// showDeadline prints how late a loss was reported, and returns the time that was left until another client could own the lock.
+// showDeadline prints how late a loss was reported, and returns the time that was left until
+// another client could own the lock.
 func (s *scenarioRun) showDeadline(deadline time.Time, late time.Duration) (spare time.Duration) {
 	spare = driftAllowance(s.ttl) - late
 	s.timeline.event(time.Now(), plain, "deadline", "was at %.3f; reported %.1f ms later, %.1f ms before another client could own the lock",
@@ -99,8 +101,8 @@ func marginText(margin int) string {
 	return fmt.Sprintf("%d nodes may forget it without harm", margin)
 }
 
-// explain returns why a round failed, with each node's reason on its own line. It leaves out the resource, which the drill has printed
-// before.
+// explain returns why a round failed, with each node's reason on its own line. It leaves out the
+// resource, which the drill has printed before.
 func (s *scenarioRun) explain(err error) string {
 	text := cli.Reason(err)
 	if _, why, ok := strings.Cut(text, `": `); ok {

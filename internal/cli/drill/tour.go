@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// runTour runs the drill without a name: one scenario, between an introduction and a summary for newcomers.
+// runTour runs the drill without a name: one scenario, between an introduction and a summary for
+// newcomers.
 func (o *drillOptions) runTour(ctx context.Context, w io.Writer, list cli.NodeList) error {
 	line := newTimeline(w, o.log)
 	nodes, err := o.openNodes(ctx, list, keyspace{Guard: o.ttl})

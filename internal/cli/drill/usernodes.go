@@ -12,17 +12,20 @@ import (
 	"github.com/redlock/redlock/internal/target"
 )
 
-// userNodes belong to the user. Only the user's commands stop and start them. The drill reads and deletes no keys but its own.
+// userNodes belong to the user. Only the user's commands stop and start them. The drill reads and
+// deletes no keys but its own.
 type userNodes struct {
 	*cli.Nodes
 	forPools []target.Target // with the dial timeouts of the URLs
-	// masters has the run ID of each slot's master, if a cluster has several votes; "" if it has not answered.
+	// masters has the run ID of each slot's master, if a cluster has several votes; "" if it has
+	// not answered.
 	masters     []string
 	commands    nodeCommands
 	allowOutage bool // a scenario may stop a majority
 }
 
-// openUserNodes makes a client for each node. It sends nothing, except that it asks a cluster with several votes for their masters.
+// openUserNodes makes a client for each node. It sends nothing, except that it asks a cluster with
+// several votes for their masters.
 func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nodeCommands, outage bool) (*userNodes, error) {
 	// 1. A cluster's slots depend on the key prefix, and that on the number of nodes.
 	entries, err := list.Parse()
@@ -81,7 +84,8 @@ func (o *userNodes) anyFollows() bool {
 	return false
 }
 
-// serverAddr returns the address of node i's server, which for a cluster or Sentinels is that of the present master.
+// serverAddr returns the address of node i's server, which for a cluster or Sentinels is that of
+// the present master.
 func (o *userNodes) serverAddr(ctx context.Context, i int) (string, error) {
 	if !o.follows(i) {
 		return o.Nodes.Addr(i), nil
@@ -145,7 +149,8 @@ func (o *userNodes) start(ctx context.Context, i int) error {
 	return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
 }
 
-// ping returns nil if the node answers. It uses TIME, because the library's user has the right to that.
+// ping returns nil if the node answers. It uses TIME, because the library's user has the right to
+// that.
 func (o *userNodes) ping(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -210,7 +215,8 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica", o.commands.timeout, i+1, o.Addr(i))
 }
 
-// masterRunID returns the run id of the server that c reaches. It returns an error if that is not a master.
+// masterRunID returns the run id of the server that c reaches. It returns an error if that is not a
+// master.
 func masterRunID(ctx context.Context, c *redis.Client) (string, error) {
 	info := c.InfoMap(ctx, "server", "replication")
 	if err := info.Err(); err != nil {

@@ -9,11 +9,13 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// abandon gives up a job that was never started because of err, and closes the pool. lock may be nil. A hold that stays would have the job
-// run on no host. That of --once is stored already, so the returned error says how to end it.
+// abandon gives up a job that was never started because of err, and closes the pool. lock may be
+// nil. A hold that stays would have the job run on no host. That of --once is stored already, so
+// the returned error says how to end it.
 func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) error {
 	if lock != nil && r.minHold > r.ttl {
-		// Close would store the --min-hold, so the lock is left to expire after its TTL, as if redlock had crashed.
+		// Close would store the --min-hold, so the lock is left to expire after its TTL, as if
+		// redlock had crashed.
 		return err
 	}
 	unreleased := pool.Close()

@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The nodes store the hold, and their answers are lost. The host must not take its own hold for another's, nor leave it in silence.
+// The nodes store the hold, and their answers are lost. The host must not take its own hold for
+// another's, nor leave it in silence.
 func TestAHoldWhoseConfirmationIsLostDoesNotSkipTheJobInSilence(t *testing.T) {
 	const lag = 10 * time.Millisecond
 	for name, outage := range map[string]time.Duration{"the nodes return": 2 * time.Second, "they stay away": time.Minute} {

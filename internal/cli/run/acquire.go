@@ -11,8 +11,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or if the nodes have other settings.
-// After a signal at the last moment, it returns both the lock and an error.
+// acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or
+// if the nodes have other settings. After a signal at the last moment, it returns both the lock and
+// an error.
 func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
@@ -25,7 +26,8 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 	return lock, r.notAcquired(ctx, err)
 }
 
-// notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
+// notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has
+// ended ctx comes first.
 func (r *runner) notAcquired(ctx context.Context, err error) error {
 	var by signalError
 	if errors.As(context.Cause(ctx), &by) {
@@ -64,8 +66,9 @@ func holderOf(err error) *redlock.Holder {
 	return nil
 }
 
-// warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an operator has ended its hold, or it should
-// have given the lock up by now. Without a hold or --max-hold, any age may be right.
+// warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an
+// operator has ended its hold, or it should have given the lock up by now. Without a hold or
+// --max-hold, any age may be right.
 func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	flag, limit := r.hold()
 	if flag == "" {

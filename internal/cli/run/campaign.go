@@ -17,7 +17,8 @@ import (
 // minLookInterval bounds how often a standby asks who leads, because it connects anew each time.
 const minLookInterval = time.Second
 
-// campaign is one run of redlock lead, which stands by and leads in turns. Its fields are set by runner.lead, then read-only.
+// campaign is one run of redlock lead, which stands by and leads in turns. Its fields are set by
+// runner.lead, then read-only.
 type campaign struct {
 	*runner
 	name     string
@@ -33,8 +34,9 @@ type campaign struct {
 // still be held.
 var errTermEnded = errors.New("the job was ended, because its lock was about to expire")
 
-// run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that
-// had neither: if redlock is stopped just after a renewal, the watcher still has the earlier deadline, and kills the job by that.
+// run returns the result of the last term, or why there was none. Lead campaigns again after a loss
+// or a grace. The loop is for a term that had neither: if redlock is stopped just after a renewal,
+// the watcher still has the earlier deadline, and kills the job by that.
 func (c *campaign) run() (err error) {
 	stop := c.standBy()
 	defer func() { stop() }()
@@ -53,7 +55,8 @@ func (c *campaign) run() (err error) {
 	return err
 }
 
-// standBy handles signals, and reports who leads, until stop is called. stop returns once its goroutines have ended.
+// standBy handles signals, and reports who leads, until stop is called. stop returns once its
+// goroutines have ended.
 func (c *campaign) standBy() (stop func()) {
 	c.showWait(c.pool)
 	stopSignals := endOnSignal(c.signals, c.endsStandby, c.end)
@@ -68,14 +71,14 @@ func (c *campaign) standBy() (stop func()) {
 	}
 }
 
-// endsStandby returns whether a signal ends the campaign. Operators send a reload signal to all hosts alike, and a standby has nothing to
-// reload.
+// endsStandby returns whether a signal ends the campaign. Operators send a reload signal to all
+// hosts alike, and a standby has nothing to reload.
 func (c *campaign) endsStandby(sig os.Signal) bool {
 	return endsWait(sig) && !slices.Contains(reloadSignals, sig) || c.terminal.isHangUp(sig)
 }
 
-// followLeader asks who leads as often as the leader renews its lock, until ctx ends. The wait alone would not tell: behind another standby
-// in the queue, it makes only one attempt a minute.
+// followLeader asks who leads as often as the leader renews its lock, until ctx ends. The wait
+// alone would not tell: behind another standby in the queue, it makes only one attempt a minute.
 func (c *campaign) followLeader(ctx context.Context) {
 	for sleep(ctx, max(c.ttl/3, minLookInterval)) {
 		if !c.states.isQueued() {
@@ -87,7 +90,8 @@ func (c *campaign) followLeader(ctx context.Context) {
 	}
 }
 
-// term runs the command under the lock. If the command exits by itself or was told to stop, it ends the campaign, too.
+// term runs the command under the lock. If the command exits by itself or was told to stop, it ends
+// the campaign, too.
 func (c *campaign) term(lock *redlock.Lock) error {
 	// 1. Nothing of the last term is left.
 	for _, sig := range whileAttached {

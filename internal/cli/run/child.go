@@ -101,5 +101,6 @@ type childEvent struct {
 	Unwatched bool           // we killed the job, because its watcher had died
 }
 
-// stdio returns the files that the command inherits. redlock reads and writes nothing on its behalf.
+// stdio returns the files that the command inherits. redlock reads and writes nothing on its
+// behalf.
 func stdio() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stderr} }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// adoptOrphans does nothing: on this system, the first process adopts them. So descendants cannot be traced, and the job is the
-// command's process group.
+// adoptOrphans does nothing: on this system, the first process adopts them. So descendants cannot
+// be traced, and the job is the command's process group.
 func adoptOrphans() {}
 
 func findProcess(int) process               { return process{} }
@@ -22,5 +22,6 @@ func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }
 func ownExecutable() (string, error) { return os.Executable() }
 func setProcessName(string)          {}
 
-// sharedClock is the same in all processes, and counts a suspend. Here that is the wall clock, as for the lock's own deadline.
+// sharedClock is the same in all processes, and counts a suspend. Here that is the wall clock, as
+// for the lock's own deadline.
 func sharedClock() time.Duration { return time.Duration(time.Now().UnixNano()) }

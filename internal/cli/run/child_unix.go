@@ -17,7 +17,8 @@ import (
 // seesChildren says that a job includes the processes that its command starts.
 const seesChildren = true
 
-// child is a started command, the leader of a process group of its own, and redlock's side of the connection to its watcher.
+// child is a started command, the leader of a process group of its own, and redlock's side of the
+// connection to its watcher.
 type child struct {
 	job    job
 	events chan childEvent    // the last one says that the job has ended
@@ -56,7 +57,8 @@ func (ch *child) setKillTime(at time.Time) {
 	ch.killAt <- onSharedClock(at)
 }
 
-// onSharedClock converts a time. A pause between its two readings makes the result earlier, never later.
+// onSharedClock converts a time. A pause between its two readings makes the result earlier, never
+// later.
 func onSharedClock(t time.Time) time.Duration { return sharedClock() + time.Until(t) }
 
 // send passes the times to kill on, until the watcher has exited.
@@ -71,7 +73,8 @@ func (ch *child) send(w *watcherProcess) {
 	}
 }
 
-// receive passes the watcher's events on, until the job has ended. If the watcher dies first, it kills the job.
+// receive passes the watcher's events on, until the job has ended. If the watcher dies first, it
+// kills the job.
 func (ch *child) receive(w *watcherProcess) {
 	for {
 		var ev childEvent
@@ -95,12 +98,14 @@ func (ch *child) receive(w *watcherProcess) {
 	ch.events <- childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
 }
 
-// signal sends a signal to the command's group only, as a terminal does. A program that makes a group of its own passes signals on,
-// and many take a second one as an order to skip their clean-up.
+// signal sends a signal to the command's group only, as a terminal does. A program that makes a
+// group of its own passes signals on, and many take a second one as an order to skip their
+// clean-up.
 func (ch *child) signal(s os.Signal) error { return ch.job.signalGroup(s.(unix.Signal)) }
 func (ch *child) resume() error            { return ch.signal(unix.SIGCONT) }
 
-// signalCommand and terminateCommand reach the command alone. Do not call them once it has exited, for its PID may be reused.
+// signalCommand and terminateCommand reach the command alone. Do not call them once it has exited,
+// for its PID may be reused.
 func (ch *child) signalCommand(s os.Signal) error { return ch.job.signalLeader(s.(unix.Signal)) }
 func (ch *child) terminateCommand() error         { return ch.signalCommand(unix.SIGTERM) }
 
@@ -140,7 +145,8 @@ func (ch *child) checkGroup() { ch.job.hasGroup() }
 // watcherProcess is a started watcher.
 type watcherProcess struct {
 	process
-	// heir adopts the job if the watcher dies. It is redlock, unless that has other descendants, which it could not tell from the job's.
+	// heir adopts the job if the watcher dies. It is redlock, unless that has other descendants,
+	// which it could not tell from the job's.
 	heir   process
 	conn   *os.File
 	in     *gob.Decoder
@@ -153,8 +159,9 @@ func startWatcher(env []string) (*watcherProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The watcher inherits its end under the same number. As a fourth of ProcAttr.Files it would replace a descriptor that is meant for
-	// the command. Nothing else in this process forks meanwhile.
+	// The watcher inherits its end under the same number. As a fourth of ProcAttr.Files it would
+	// replace a descriptor that is meant for the command. Nothing else in this process forks
+	// meanwhile.
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return nil, err
@@ -184,8 +191,8 @@ func startWatcher(env []string) (*watcherProcess, error) {
 	return w, nil
 }
 
-// order has the watcher start the command. It reads killAt once the watcher is ready: on a busy machine the lock may have been renewed
-// or lost by then.
+// order has the watcher start the command. It reads killAt once the watcher is ready: on a busy
+// machine the lock may have been renewed or lost by then.
 func (w *watcherProcess) order(c command, killAt func() time.Time) (started startReport, err error) {
 	var ready bool
 	if err = w.in.Decode(&ready); err != nil {
@@ -203,7 +210,8 @@ func (w *watcherProcess) close() {
 	<-w.exited
 }
 
-// runsAsAnother returns whether a program changes its user, as sudo does. We may have no right to signal it then.
+// runsAsAnother returns whether a program changes its user, as sudo does. We may have no right to
+// signal it then.
 func runsAsAnother(path string) bool {
 	var file unix.Stat_t
 	us := os.Geteuid()

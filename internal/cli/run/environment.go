@@ -23,7 +23,8 @@ const (
 	envDeadline = "REDLOCK_DEADLINE" // when the lock ends if it is not renewed after the start
 )
 
-// environment returns the command's environment: ours without the nodes' URLs, which may have passwords, and with the lock's variables.
+// environment returns the command's environment: ours without the nodes' URLs, which may have
+// passwords, and with the lock's variables.
 func environment(ours []string, lock *redlock.Lock) []string {
 	set := map[string]string{
 		envKeys:      strings.Join(lock.Resources(), "\n"),
@@ -49,7 +50,8 @@ func environment(ours []string, lock *redlock.Lock) []string {
 }
 
 const (
-	// maxOuter bounds the number of IDs in cli.EnvOuter: a job may start its successor again and again, and each would add one.
+	// maxOuter bounds the number of IDs in cli.EnvOuter: a job may start its successor again and
+	// again, and each would add one.
 	maxOuter = 16
 
 	outerTimeout = 2 * time.Second
@@ -61,8 +63,9 @@ func outerLocks(id string) string {
 	return strings.TrimSpace(strings.Join(all[:min(len(all), maxOuter)], "\n"))
 }
 
-// checkOuter returns an error if a redlock run around this one holds one of the keys. That one waits for us, so we would wait for ever. The
-// environment alone proves nothing: a daemon may have it for long after the lock has ended. So the nodes must still name the lock.
+// checkOuter returns an error if a redlock run around this one holds one of the keys. That one
+// waits for us, so we would wait for ever. The environment alone proves nothing: a daemon may have
+// it for long after the lock has ended. So the nodes must still name the lock.
 func checkOuter(pool *redlock.Pool, keys []string) error {
 	ids := strings.Split(os.Getenv(cli.EnvOuter), "\n")
 	if ids[0] == "" {

@@ -85,7 +85,8 @@ func (f *flags) register(cmd *cobra.Command) {
 	}
 }
 
-// checkArgs checks that the arguments are keys, --, and a command. dash is the number of arguments before the --, or -1 if there is none.
+// checkArgs checks that the arguments are keys, --, and a command. dash is the number of arguments
+// before the --, or -1 if there is none.
 func (f *flags) checkArgs(dash int, args []string) error {
 	switch {
 	case dash < 0:
@@ -168,7 +169,8 @@ func (f *flags) checkHold() error {
 	return nil
 }
 
-// hold returns the flag that keeps other hosts out after the job, and for how long; "" and 0 if none was given.
+// hold returns the flag that keeps other hosts out after the job, and for how long; "" and 0 if
+// none was given.
 func (f *flags) hold() (flag string, d time.Duration) {
 	switch {
 	case f.onceGiven:

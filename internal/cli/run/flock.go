@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// People write command lines as for flock, which needs no -- and has more flags. This file tells them what to write instead.
+// People write command lines as for flock, which needs no -- and has more flags. This file tells
+// them what to write instead.
 
 var errNoDash = cli.Usagef("put -- between the keys and the command: redlock run KEY... -- COMMAND [ARG...]")
 
-// requireDash has cmd ask for the -- when it stumbles over what is probably a flag of the user's command, as in run k ls -l. line is the
-// whole command line.
+// requireDash has cmd ask for the -- when it stumbles over what is probably a flag of the user's
+// command, as in run k ls -l. line is the whole command line.
 func requireDash(cmd *cobra.Command, line []string) {
 	// NArg counts the arguments parsed so far.
 	inCommand := func() bool { return cmd.Flags().NArg() > 1 && !slices.Contains(line, "--") }
@@ -33,7 +34,8 @@ func requireDash(cmd *cobra.Command, line []string) {
 	})
 }
 
-// helpValue refuses a -h that belongs to the user's command. Otherwise run k df -h would run nothing, and exit with 0.
+// helpValue refuses a -h that belongs to the user's command. Otherwise run k df -h would run
+// nothing, and exit with 0.
 type helpValue struct {
 	pflag.Value
 	inCommand func() bool

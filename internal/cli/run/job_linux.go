@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// findProcess returns zero if the process has ended, or if /proc is missing or belongs to another PID namespace.
+// findProcess returns zero if the process has ended, or if /proc is missing or belongs to another
+// PID namespace.
 func findProcess(pid int) process {
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return process{}
@@ -19,8 +20,8 @@ func findProcess(pid int) process {
 	return stat.process
 }
 
-// descendants returns p's descendants in our session. Of the zombies it returns only p's own children: a parent that has left the
-// session may never collect its own.
+// descendants returns p's descendants in our session. Of the zombies it returns only p's own
+// children: a parent that has left the session may never collect its own.
 func (p process) descendants() (found []process) {
 	if p == (process{}) {
 		return nil
@@ -47,7 +48,8 @@ func (p process) isAncestorOf(descendant procStat) bool {
 	for at := descendant; at.started >= p.started && at.parent != 0; {
 		parent, ok := readStat(at.parent)
 		if !ok {
-			// Either we may not see the parent, or it has just ended and its children have a new one.
+			// Either we may not see the parent, or it has just ended and its children have a new
+			// one.
 			if again, ok := readStat(at.pid); ok && again.parent == at.parent {
 				return false
 			}

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// job is a command and the processes that it has started: its process group, and on Linux every descendant of root in our session.
+// job is a command and the processes that it has started: its process group, and on Linux every
+// descendant of root in our session.
 type job struct {
 	group int // the command's PID
 	// root adopts the job's orphans, and has no other children; zero: only the group is known.
@@ -62,17 +63,18 @@ func (j *job) signalLeader(s unix.Signal) error {
 	return nil
 }
 
-// hasGroup returns whether a process of the command's group is left. Once the command has exited, call it often enough to notice the
-// group's end before its number is reused.
+// hasGroup returns whether a process of the command's group is left. Once the command has exited,
+// call it often enough to notice the group's end before its number is reused.
 func (j *job) hasGroup() bool {
 	_ = j.signalGroup(0)
 	return !j.groupEnded.Load()
 }
 
-// reap collects this process's dead children, and returns whether the job has ended. Only root may call it, after the command's exit.
+// reap collects this process's dead children, and returns whether the job has ended. Only root may
+// call it, after the command's exit.
 //
-// The search cannot miss a process that forks and exits meanwhile: it or one of its ancestors is our child, and stays visible until
-// the next call.
+// The search cannot miss a process that forks and exits meanwhile: it or one of its ancestors is
+// our child, and stays visible until the next call.
 func (j *job) reap() (ended bool) {
 	for {
 		pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)
@@ -82,7 +84,8 @@ func (j *job) reap() (ended bool) {
 	}
 }
 
-// waitFor waits until a child stops or ends. Meanwhile it collects the other children that end: orphans that we have adopted.
+// waitFor waits until a child stops or ends. Meanwhile it collects the other children that end:
+// orphans that we have adopted.
 func waitFor(child int) (unix.WaitStatus, error) {
 	for {
 		var ws unix.WaitStatus

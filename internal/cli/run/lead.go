@@ -47,7 +47,8 @@ func newLead(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 }
 
 func (r *runner) lead(name string, args []string) error {
-	// 1. Check the arguments. That may block, so it is too early to catch the signals that should end us.
+	// 1. Check the arguments. That may block, so it is too early to catch the signals that should
+	// end us.
 	c := &campaign{runner: r, name: name, args: args, terminal: openTerminal(), signals: catchSignals(reloadSignals)}
 	r.states = &stateLog{name: name, permits: r.permits, notef: r.log.Notef}
 	defer r.states.close()

@@ -73,7 +73,8 @@ func (s *supervisor) awaitsLeftovers() bool {
 	return s.stage == commandExited && s.leftovers.killAt.IsZero()
 }
 
-// stopsLeftovers returns whether a signal ends the wait for them, though a command might survive it.
+// stopsLeftovers returns whether a signal ends the wait for them, though a command might survive
+// it.
 func (s *supervisor) stopsLeftovers(sig os.Signal) bool {
 	return sig == syscall.SIGQUIT || sig == syscall.SIGHUP && !s.routing.reloads
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/redlock/redlock/internal/survey"
 )
 
-// --min-hold and --once run a job once although several hosts start it: neither twice nor never. They differ in when the nodes get the
-// hold: --min-hold stores it after the job, and --once before it.
+// --min-hold and --once run a job once although several hosts start it: neither twice nor never.
+// They differ in when the nodes get the hold: --min-hold stores it after the job, and --once before
+// it.
 
 const (
 	maxSilence  = 10 * time.Second       // how long nodes that do not answer are asked again
@@ -24,15 +25,17 @@ const (
 	ageSlack    = time.Second            // by which the nodes' clocks may overstate a lock's age
 )
 
-// patience is how much longer a host may ask for its lock while there is no quorum. Another host may have one and run the job, and this
-// one must not outwait that hold. But while the restart guard rules out every quorum, all hosts wait alike.
+// patience is how much longer a host may ask for its lock while there is no quorum. Another host
+// may have one and run the job, and this one must not outwait that hold. But while the restart
+// guard rules out every quorum, all hosts wait alike.
 type patience struct {
 	silent  time.Duration // while too few nodes answer
 	exposed time.Duration // while another host may have a quorum
 	total   time.Duration // nodes may restart again and again
 }
 
-// newPatience leaves a part of the hold for hosts that started earlier. guard includes the failover time.
+// newPatience leaves a part of the hold for hosts that started earlier. guard includes the failover
+// time.
 func newPatience(hold, guard time.Duration) patience {
 	margin := min(maxSilence, hold/3)
 	return patience{silent: margin, exposed: hold - margin, total: 2*guard + maxSilence}
@@ -83,11 +86,13 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 	}
 }
 
-// findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not. Waiting nodes deny no acquire, but they may
-// have the hold of a host that came before their restart, and the wait for their votes could outlast it.
+// findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not.
+// Waiting nodes deny no acquire, but they may have the hold of a host that came before their
+// restart, and the wait for their votes could outlast it.
 //
-// Only keys from before our first attempt count. Later ones may be our own, if the nodes have stalled and applied an attempt late. So we
-// miss a hold if the nodes restart between the starts of two hosts that are less than ageSlack apart.
+// Only keys from before our first attempt count. Later ones may be our own, if the nodes have
+// stalled and applied an attempt late. So we miss a hold if the nodes restart between the starts of
+// two hosts that are less than ageSlack apart.
 func findHold(ctx context.Context, pool *redlock.Pool, key string, permits, need int, firstAttempt time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
@@ -114,8 +119,9 @@ func (f foundHold) Error() string {
 }
 func (f foundHold) Unwrap() error { return redlock.ErrHeld }
 
-// storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so the nodes are asked until a majority has
-// stored the hold. A failure is a warning: the job has run, and another exit code could make a scheduler repeat it.
+// storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so
+// the nodes are asked until a majority has stored the hold. A failure is a warning: the job has
+// run, and another exit code could make a scheduler repeat it.
 func (r *runner) storeHold(pool *redlock.Pool, lock *redlock.Lock, until time.Time, signals <-chan os.Signal) (lost error) {
 	limit := min(maxSilence, r.ttl, time.Until(until))
 	r.log.BeginWait(cli.Wait{For: "the nodes to store the --min-hold", Limit: limit})

@@ -41,7 +41,8 @@ func TestAHostDoesNotOutwaitAHoldOnRestartedNodes(t *testing.T) {
 	}
 }
 
-// One node waits for its vote, so the host looks for a hold. The others stall, and then have the keys of its own attempt for a moment.
+// One node waits for its vote, so the host looks for a hold. The others stall, and then have the
+// keys of its own attempt for a moment.
 func TestAHostDoesNotTakeItsAbandonedAttemptForAHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		peers, r := fakepool.NewPeers(t, 3), &runner{flags: flags{minHold: time.Minute, guard: cli.DefaultGuard, failover: cli.DefaultFailover}}

@@ -35,8 +35,9 @@ func (o *observer) callbacks() redlock.Observer {
 	}
 }
 
-// warning passes on what concerns the nodes and the settings. A warning about one lock is advice for the Go code that holds it, and that
-// code is ours: stallWatch says the same in terms of the job.
+// warning passes on what concerns the nodes and the settings. A warning about one lock is advice
+// for the Go code that holds it, and that code is ours: stallWatch says the same in terms of the
+// job.
 //
 // Advice on the number of nodes and the length of the guard is the same at every start, and cron
 // would mail it each time. So run gives it only on a terminal.
@@ -48,14 +49,16 @@ func (o *observer) warning(ev redlock.Event) {
 	}
 }
 
-// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil the wait goes on.
+// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil
+// the wait goes on.
 func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.giveUp = giveUp
 }
 
-// denied says once a minute what the lock is held by, or which nodes fail. If another client holds the lock, it says so only on a terminal.
+// denied says once a minute what the lock is held by, or which nodes fail. If another client holds
+// the lock, it says so only on a terminal.
 func (o *observer) denied(ev redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
@@ -94,8 +97,8 @@ func (o *observer) obstacle(nodes []redlock.NodeStats) string {
 	return "held by " + strconv.Quote(denial.Holder.Label)
 }
 
-// noteRenewal keeps the error of the first renewal that failed. Later renewals ask only the nodes that still answer, so their errors say
-// less.
+// noteRenewal keeps the error of the first renewal that failed. Later renewals ask only the nodes
+// that still answer, so their errors say less.
 func (o *observer) noteRenewal(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

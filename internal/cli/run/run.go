@@ -90,7 +90,8 @@ func (r *runner) run(keys, args []string) error {
 		return r.abandon(pool, lock, err)
 	}
 
-	// 4. Release the lock. A hold stays however the job has ended, for it may have done a part of its work. That of --once is stored already.
+	// 4. Release the lock. A hold stays however the job has ended, for it may have done a part of
+	// its work. That of --once is stored already.
 	defer pool.Close()
 	if time.Now().Before(holdEnds) {
 		return exitFor(s, r.storeHold(pool, lock, holdEnds, signals))

@@ -1,7 +1,8 @@
-// Package run has the commands run and lead, which hold a lock for a job: a command and the processes that it starts.
+// Package run has the commands run and lead, which hold a lock for a job: a command and the
+// processes that it starts.
 //
-// The runner takes the lock. Its supervisor ends the job before the lock's deadline. The watcher, a second process, kills the job
-// if redlock itself is killed or stopped.
+// The runner takes the lock. Its supervisor ends the job before the lock's deadline. The watcher, a
+// second process, kills the job if redlock itself is killed or stopped.
 package run
 
 import (
@@ -103,7 +104,8 @@ func (r *runner) refusesEarly(program string) bool {
 	return r.onceGiven || r.minHoldGiven
 }
 
-// strayCount returns the only number among several keys, if it could be a limit on holders, as consul lock takes it after -n.
+// strayCount returns the only number among several keys, if it could be a limit on holders, as
+// consul lock takes it after -n.
 func strayCount(keys []string) (count string, ok bool) {
 	numbers := 0
 	for _, key := range keys {
@@ -153,7 +155,8 @@ func isMaxHold(err error) bool {
 	return errors.As(err, &lost) && lost.Reason == redlock.LossMaxHold
 }
 
-// release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.
+// release unlocks, and returns an error if the lock was lost. The answers to the release show a
+// loss since the last renewal.
 func (r *runner) release(lock *redlock.Lock) (lost error) {
 	switch err := lock.Unlock(context.Background()); {
 	case errors.Is(err, redlock.ErrLost):

@@ -12,12 +12,14 @@ import (
 func catchSignals(which []os.Signal) chan os.Signal {
 	signals := make(chan os.Signal, 64)
 	notifyUnlessIgnored(signals, which)
-	// By default SIGPIPE ends redlock if it writes a message that nobody reads. signal.Ignore would make the command ignore it, too.
+	// By default SIGPIPE ends redlock if it writes a message that nobody reads. signal.Ignore would
+	// make the command ignore it, too.
 	signal.Notify(make(chan os.Signal, 1), brokenPipe)
 	return signals
 }
 
-// notifyUnlessIgnored subscribes to signals, except those that redlock's parent told it to ignore, as nohup does.
+// notifyUnlessIgnored subscribes to signals, except those that redlock's parent told it to ignore,
+// as nohup does.
 func notifyUnlessIgnored(signals chan os.Signal, which []os.Signal) {
 	for _, sig := range which {
 		if !signal.Ignored(sig) {
@@ -32,8 +34,8 @@ type routing struct {
 	reloads     bool // reloadSignals, which would end a child that does not expect them
 }
 
-// isDirect returns whether a signal is for the command alone. Job control never is: Ctrl-Z stops the whole group, so all of it must
-// be continued.
+// isDirect returns whether a signal is for the command alone. Job control never is: Ctrl-Z stops
+// the whole group, so all of it must be continued.
 func (r routing) isDirect(sig os.Signal) bool {
 	return r.singleChild && !isJobControl(sig) || r.reloads && slices.Contains(reloadSignals, sig)
 }
@@ -48,7 +50,8 @@ func (i signalError) Error() string { return i.String() }
 // endsWait returns whether a signal ends a wait of redlock run.
 func endsWait(sig os.Signal) bool { return slices.Contains(endingSignals, sig) }
 
-// endOnSignal has the first signal for which ends is true end a wait, until stop is called. It drops the others.
+// endOnSignal has the first signal for which ends is true end a wait, until stop is called. It
+// drops the others.
 func endOnSignal(signals <-chan os.Signal, ends func(os.Signal) bool, cancel context.CancelCauseFunc) (stop func()) {
 	done := make(chan struct{})
 	var listener sync.WaitGroup

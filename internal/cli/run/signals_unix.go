@@ -11,11 +11,12 @@ import (
 // endingSignals end the wait for the lock. A running command gets them, too.
 var endingSignals = []os.Signal{unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2}
 
-// reloadSignals are those of endingSignals that ask a service to reload its configuration or reopen its logs.
+// reloadSignals are those of endingSignals that ask a service to reload its configuration or reopen
+// its logs.
 var reloadSignals = []os.Signal{unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2}
 
-// otherSignals are forwarded to a running command only. SIGTSTP is among them because a stop of redlock alone would leave the command
-// without a supervisor.
+// otherSignals are forwarded to a running command only. SIGTSTP is among them because a stop of
+// redlock alone would leave the command without a supervisor.
 var otherSignals = []os.Signal{unix.SIGWINCH, unix.SIGTSTP, unix.SIGCONT}
 
 // whileAttached is ignored from when a command was started, see terminal.attach.

@@ -6,14 +6,17 @@ import (
 )
 
 const (
-	// stallPause is the time between two warnings about stopped processes: a CPU limiter stops and continues them all the time.
+	// stallPause is the time between two warnings about stopped processes: a CPU limiter stops and
+	// continues them all the time.
 	stallPause = time.Minute
-	// lookAgain is the pause after a search has found a stopped process: redlock may just have been continued, ahead of its job.
+	// lookAgain is the pause after a search has found a stopped process: redlock may just have been
+	// continued, ahead of its job.
 	lookAgain = 250 * time.Millisecond
 )
 
-// stallWatch warns of a job that keeps others from the lock, and is known to make no progress: one of its processes is stopped, or it does
-// not end after TERM. A program that hangs in another way looks like one that works.
+// stallWatch warns of a job that keeps others from the lock, and is known to make no progress: one
+// of its processes is stopped, or it does not end after TERM. A program that hangs in another way
+// looks like one that works.
 type stallWatch struct {
 	// The fields of this group are set by watchStalls, then read-only.
 	notef       func(format string, args ...any)
@@ -24,13 +27,14 @@ type stallWatch struct {
 	closed      chan struct{}
 	running     sync.WaitGroup
 
-	// stopped is the process of the last warning, until none is found stopped. It belongs to run alone, like warnedAt.
+	// stopped is the process of the last warning, until none is found stopped. It belongs to run
+	// alone, like warnedAt.
 	stopped  int
 	warnedAt time.Time
 }
 
-// watchStalls starts a goroutine, which close ends. patience is the time between two calls of findStopped, and how long a job may take
-// after TERM.
+// watchStalls starts a goroutine, which close ends. patience is the time between two calls of
+// findStopped, and how long a job may take after TERM.
 func watchStalls(notef func(string, ...any), patience time.Duration, findStopped func() int) *stallWatch {
 	w := &stallWatch{notef: notef, patience: patience, findStopped: findStopped,
 		stops: make(chan int, 1), terms: make(chan struct{}, 1), closed: make(chan struct{})}

@@ -17,8 +17,9 @@ const (
 	linesInPeriod = 10 // of a standby: a bad network can change its state with each attempt
 )
 
-// stateLog writes a line for each change of state of redlock lead. A term always gets its two lines. If a standby has used up those of a
-// period, its latest state is written when the period ends.
+// stateLog writes a line for each change of state of redlock lead. A term always gets its two
+// lines. If a standby has used up those of a period, its latest state is written when the period
+// ends.
 type stateLog struct {
 	name    string // read-only, like permits and notef
 	permits int
@@ -53,8 +54,8 @@ func (l *stateLog) denied(err error) {
 	}
 }
 
-// isQueued returns whether the wait makes too few attempts to show a change. Without a quorum it makes many, and they know more than an
-// inspection, which needs no votes.
+// isQueued returns whether the wait makes too few attempts to show a change. Without a quorum it
+// makes many, and they know more than an inspection, which needs no votes.
 func (l *stateLog) isQueued() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +121,8 @@ func (l *stateLog) forgetLocked() {
 	}
 }
 
-// standByLocked notes a standby's state, unless a term has begun: events come through a queue, and may be older.
+// standByLocked notes a standby's state, unless a term has begun: events come through a queue, and
+// may be older.
 func (l *stateLog) standByLocked(s standbyState) {
 	if !l.leads {
 		l.latest = s
@@ -128,7 +130,8 @@ func (l *stateLog) standByLocked(s standbyState) {
 	}
 }
 
-// writeLocked writes the latest state if it is news. The lack of a quorum is news once in a period, because its reason may have changed.
+// writeLocked writes the latest state if it is news. The lack of a quorum is news once in a period,
+// because its reason may have changed.
 func (l *stateLog) writeLocked() {
 	now, s := time.Now(), l.latest
 	stillNoQuorum := s.problem != "" && l.written.problem != ""

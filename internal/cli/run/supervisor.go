@@ -14,7 +14,8 @@ import (
 const (
 	// jobInterval is how often to check whether the job has ended, after the command has.
 	jobInterval = 10 * time.Millisecond
-	// deadlineInterval is how often to check the deadline: timers stop while the machine is suspended.
+	// deadlineInterval is how often to check the deadline: timers stop while the machine is
+	// suspended.
 	deadlineInterval = time.Second
 	// killInterval is how often to repeat KILL, because the job may have new processes.
 	killInterval = 50 * time.Millisecond
@@ -22,7 +23,8 @@ const (
 	killTimeout = 10 * time.Second
 )
 
-// supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or for stderr.
+// supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or
+// for stderr.
 type supervisor struct {
 	lock         *redlock.Lock // set by run, then read-only, like the others of this group
 	child        *child
@@ -56,7 +58,8 @@ const (
 	reachJob
 )
 
-// watch returns once the whole job has ended. After a loss, it also returns if KILL does not end the job.
+// watch returns once the whole job has ended. After a loss, it also returns if KILL does not end
+// the job.
 func (s *supervisor) watch() {
 	s.term.attach(s.child)
 	defer s.term.takeBack(s.child)
@@ -101,8 +104,9 @@ const (
 	actKill
 )
 
-// nextAction returns what to do if the lock ends in left, and when to check again. ending says that the lock's ctx has ended, which
-// WithGrace times. A renewal during the grace takes no TERM back, but it puts the KILL off.
+// nextAction returns what to do if the lock ends in left, and when to check again. ending says that
+// the lock's ctx has ended, which WithGrace times. A renewal during the grace takes no TERM back,
+// but it puts the KILL off.
 //
 //	------ actNone ------|----- actTerm -----|--- actKill ---|
 //	                   grace              grace/3        deadline
@@ -117,8 +121,8 @@ func nextAction(ending bool, left, grace time.Duration) (action, time.Duration) 
 	return actNone, min(untilKill, deadlineInterval)
 }
 
-// isEnding returns whether the work under a lock must stop. The timer of its grace stands still while the machine is suspended, but Err reads
-// the clocks, and begins a grace that is due.
+// isEnding returns whether the work under a lock must stop. The timer of its grace stands still
+// while the machine is suspended, but Err reads the clocks, and begins a grace that is due.
 func isEnding(lock *redlock.Lock) bool { return lock.Err() != nil || lock.Context().Err() != nil }
 
 // enforce does what is due now, and returns how long to wait before the next call.
@@ -157,7 +161,8 @@ func (s *supervisor) enforce() time.Duration {
 	return wait
 }
 
-// deadline returns by when the job must have ended. After a loss that leaves a grace, the job has all of it before killTime, if that fits.
+// deadline returns by when the job must have ended. After a loss that leaves a grace, the job has
+// all of it before killTime, if that fits.
 func (s *supervisor) deadline() time.Time {
 	// Read ValidUntil first, or a loss between the two readings would look like an expiry.
 	valid := s.lock.ValidUntil()
@@ -174,8 +179,9 @@ func (s *supervisor) deadline() time.Time {
 	return now.Add(min(left, s.grace+s.grace/3-now.Sub(s.lostAt)))
 }
 
-// leavesGrace returns whether the job gets time to stop after a loss. The keys of a revoked lock keep others out until they expire. Without
-// a restart guard, a rival may have had the lock ever since the nodes lost it, so KILL at once would only cost the job its clean-up.
+// leavesGrace returns whether the job gets time to stop after a loss. The keys of a revoked lock
+// keep others out until they expire. Without a restart guard, a rival may have had the lock ever
+// since the nodes lost it, so KILL at once would only cost the job its clean-up.
 func (s *supervisor) leavesGrace(why redlock.LossReason) bool {
 	return why == redlock.LossRevoked || why == redlock.LossTaken && !s.guarded
 }
@@ -190,7 +196,8 @@ func (s *supervisor) loss() *redlock.LostError {
 // killTime returns when actKill begins.
 func (s *supervisor) killTime(deadline time.Time) time.Time { return deadline.Add(-s.grace / 3) }
 
-// firstKillTime is killTime for a command that has yet to start. In a grace that time has come: it would get TERM at once.
+// firstKillTime is killTime for a command that has yet to start. In a grace that time has come: it
+// would get TERM at once.
 func (s *supervisor) firstKillTime() time.Time {
 	if isEnding(s.lock) {
 		return time.Now()
@@ -237,7 +244,8 @@ func (s *supervisor) terminateJob() {
 	s.termed = reachJob
 }
 
-// kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
+// kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that
+// is quick can still write a message.
 func (s *supervisor) kill() {
 	if s.termed == reachNone {
 		_ = s.send(syscall.SIGTERM) // not to the whole job: a search would delay KILL
@@ -303,7 +311,8 @@ func (s *supervisor) handleEvent(ev childEvent) {
 	s.stage = ev.Stage
 }
 
-// handleStop stops redlock with its command, if a shell expects that. Meanwhile only the watcher keeps the deadline.
+// handleStop stops redlock with its command, if a shell expects that. Meanwhile only the watcher
+// keeps the deadline.
 func (s *supervisor) handleStop(by os.Signal) {
 	suspend, proceed := s.term.onStop(s.child, by)
 	if suspend {
@@ -311,7 +320,8 @@ func (s *supervisor) handleStop(by os.Signal) {
 			time.Until(s.killTime(s.lock.ValidUntil())).Truncate(time.Second))
 		s.log.Flush(killInterval)
 		s.term.suspend(s.child)
-		// The shell has continued redlock. If the lock was lost meanwhile, the command stays stopped, and enforce kills it.
+		// The shell has continued redlock. If the lock was lost meanwhile, the command stays
+		// stopped, and enforce kills it.
 		proceed = s.lock.Err() == nil
 		if proceed && s.stage == commandRuns {
 			s.term.give(s.child)
@@ -324,7 +334,8 @@ func (s *supervisor) handleStop(by os.Signal) {
 	}
 }
 
-// forward passes a signal from outside on. The terminal sends Ctrl-C to the command's group only, so the command never gets it twice.
+// forward passes a signal from outside on. The terminal sends Ctrl-C to the command's group only,
+// so the command never gets it twice.
 func (s *supervisor) forward(sig os.Signal) {
 	if isContinue(sig) && s.lock.Err() != nil {
 		return // the command must not run without its lock

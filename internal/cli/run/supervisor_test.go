@@ -36,7 +36,8 @@ func TestNextAction(t *testing.T) {
 	}
 }
 
-// No timer runs during a suspension, so the supervisor's look at the lock has to find that the grace has begun.
+// No timer runs during a suspension, so the supervisor's look at the lock has to find that the
+// grace has begun.
 func TestASuspendedMachineNoticesTheGraceAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		peers, clock := fakepool.NewPeers(t, 3), new(fakepool.Clock)

@@ -13,8 +13,8 @@ import (
 
 const seesChildren = false
 
-// child is a started command. This system has no process groups, so redlock cannot end what the command started. It has no TERM either:
-// terminate and kill do the same.
+// child is a started command. This system has no process groups, so redlock cannot end what the
+// command started. It has no TERM either: terminate and kill do the same.
 type child struct {
 	process *os.Process
 	events  chan childEvent // the last one says that the command has exited

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is the controlling terminal, or nil if there is none. The system stops a background group that reads from the terminal, so the
-// command's group is in the foreground while it runs.
+// terminal is the controlling terminal, or nil if there is none. The system stops a background
+// group that reads from the terminal, so the command's group is in the foreground while it runs.
 type terminal struct {
 	tty      *os.File
 	ownGroup int // redlock's process group
@@ -27,13 +27,14 @@ func openTerminal() *terminal {
 	return &terminal{tty: tty, ownGroup: unix.Getpgrp(), stdin: cli.IsTerminal(os.Stdin)}
 }
 
-// attach gives the terminal to a command that was just started, if the command's input is the terminal.
+// attach gives the terminal to a command that was just started, if the command's input is the
+// terminal.
 func (t *terminal) attach(ch *child) {
 	if t == nil {
 		return
 	}
-	// redlock may be in the background now. Ignore SIGTTOU, so that it can still write to the terminal and take it back. Do this after the
-	// start, because the command would inherit it.
+	// redlock may be in the background now. Ignore SIGTTOU, so that it can still write to the
+	// terminal and take it back. Do this after the start, because the command would inherit it.
 	signal.Ignore(unix.SIGTTOU)
 	if t.stdin && t.give(ch) {
 		// If the command has read from the terminal before this, the system has stopped it.
@@ -41,7 +42,8 @@ func (t *terminal) attach(ch *child) {
 	}
 }
 
-// give puts the command's group into the foreground if redlock's group is there. It returns whether the command's group is there now.
+// give puts the command's group into the foreground if redlock's group is there. It returns whether
+// the command's group is there now.
 func (t *terminal) give(ch *child) bool {
 	return t != nil && t.transfer(t.ownGroup, ch.job.group)
 }
@@ -53,8 +55,8 @@ func (t *terminal) takeBack(ch *child) {
 	}
 }
 
-// transfer puts group to into the foreground if group from is there. It returns whether group to is there now. It leaves the terminal to
-// any third group.
+// transfer puts group to into the foreground if group from is there. It returns whether group to is
+// there now. It leaves the terminal to any third group.
 func (t *terminal) transfer(from, to int) bool {
 	fd := int(t.tty.Fd())
 	now, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
@@ -67,7 +69,8 @@ func (t *terminal) transfer(from, to int) bool {
 	return now == to
 }
 
-// onStop returns what to do after a signal has stopped the command. The shell must see what it would see without redlock.
+// onStop returns what to do after a signal has stopped the command. The shell must see what it
+// would see without redlock.
 func (t *terminal) onStop(ch *child, by os.Signal) (suspend, proceed bool) {
 	switch by {
 	case unix.SIGTTIN, unix.SIGTTOU: // it used the terminal in the background
@@ -81,24 +84,28 @@ func (t *terminal) onStop(ch *child, by os.Signal) (suspend, proceed bool) {
 	return false, false // SIGSTOP: somebody stopped it on purpose
 }
 
-// hasShell returns whether a shell has started redlock as a job, and so can continue it after a stop.
+// hasShell returns whether a shell has started redlock as a job, and so can continue it after a
+// stop.
 func (t *terminal) hasShell() bool {
 	sid, err := unix.Getsid(0)
 	return t != nil && err == nil && sid != t.ownGroup
 }
 
-// isHangUp returns whether a signal says that the terminal is gone. While the terminal is there, HUP is somebody's request to reload.
+// isHangUp returns whether a signal says that the terminal is gone. While the terminal is there,
+// HUP is somebody's request to reload.
 func (t *terminal) isHangUp(sig os.Signal) bool {
 	return t != nil && sig == unix.SIGHUP && !cli.IsTerminal(t.tty)
 }
 
-// suspend stops redlock's whole job, so that its shell sees the stop. It returns once the shell has continued the job.
+// suspend stops redlock's whole job, so that its shell sees the stop. It returns once the shell has
+// continued the job.
 func (t *terminal) suspend(ch *child) {
 	continued := make(chan os.Signal, 1)
 	signal.Notify(continued, unix.SIGCONT)
 	defer signal.Stop(continued)
 	t.takeBack(ch)
 	_ = unix.Kill(0, unix.SIGSTOP)
-	// Another thread may get SIGSTOP, and this one may run on for a moment. Wait, so that the command does not.
+	// Another thread may get SIGSTOP, and this one may run on for a moment. Wait, so that the
+	// command does not.
 	<-continued
 }

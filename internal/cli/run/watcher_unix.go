@@ -15,13 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The watcher is a second process of this program. It kills the job if redlock cannot, because redlock was killed or stopped.
+// The watcher is a second process of this program. It kills the job if redlock cannot, because
+// redlock was killed or stopped.
 //
 //	redlock --- watchOrder, then each new time to kill ---> watcher ---> command ---> ...
 //	        <-- ready, startReport, then childEvents ------
 //
-// It is the command's parent and adopts the job's orphans, so its descendants are exactly the job. redlock's own are not: it inherits
-// the children of a shell that execs it. The watcher has a process group and a name of its own, so that a signal for redlock misses it.
+// It is the command's parent and adopts the job's orphans, so its descendants are exactly the job.
+// redlock's own are not: it inherits the children of a shell that execs it. The watcher has a
+// process group and a name of its own, so that a signal for redlock misses it.
 const watcherName = "job-watcher"
 
 // watchOrder is redlock's first message. The command's environment is the watcher's own.
@@ -38,7 +40,8 @@ type startReport struct {
 	Late  bool // the time to kill had come
 }
 
-// The watcher runs in init, which keeps the main thread: Linux kills the command when the thread that started it ends.
+// The watcher runs in init, which keeps the main thread: Linux kills the command when the thread
+// that started it ends.
 func init() {
 	if len(os.Args) != 3 || os.Args[1] != watcherName {
 		return
@@ -133,8 +136,8 @@ func (w *watcher) awaitLeftovers() {
 	}
 }
 
-// killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at once, because nobody would notice
-// an early loss of the lock.
+// killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at
+// once, because nobody would notice an early loss of the lock.
 func (w *watcher) killWhenDue(at time.Duration) {
 	times := make(chan time.Duration)
 	go func() {

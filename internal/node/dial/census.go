@@ -15,7 +15,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// replaceSilentAfter is the longest wait on a connection that was kept. Then one new one is dialled.
+// replaceSilentAfter is the longest wait on a connection that was kept. Then one new one is
+// dialled.
 const replaceSilentAfter = time.Second
 
 // censusTransport carries the questions of a census. It implements cluster.Transport.
@@ -32,8 +33,9 @@ type censusTransport struct {
 	slowness  atomic.Int64  // how long credentials took last
 }
 
-// Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall may have dropped the old one, or its
-// login may have expired. Send returns even if a user's callback never does.
+// Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall
+// may have dropped the old one, or its login may have expired. Send returns even if a user's
+// callback never does.
 func (t *censusTransport) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error) {
 	got, err := t.sendOnIdle(ctx, addr, cmds)
 	if err != nil && ctx.Err() == nil {
@@ -119,7 +121,8 @@ func (t *censusTransport) ticketFor(ctx context.Context, r Route, addr string, t
 	return credentials(ctx, clientOptions(r.Cluster.Options(addr), timeout), &t.hung)
 }
 
-// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
+// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit
+// grows for a provider that is merely slow.
 func (t *censusTransport) censusTicket(ctx context.Context, addr string) (ticket, error) {
 	limit, start := min(defaultDialTimeout+time.Duration(t.slowness.Load()), slowestProvider), time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)
@@ -152,7 +155,8 @@ type censusAnswer struct {
 	replies []*redis.Cmd
 }
 
-// dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses stays with the command.
+// dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses
+// stays with the command.
 func (t *censusTransport) dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
 	defer wire.Recover(&err)
 	began := time.Now()
@@ -192,7 +196,8 @@ func (t *censusTransport) dial(ctx context.Context, opts *redis.Options) (*Conn,
 	return made.Conn, made.Err
 }
 
-// ask sends commands in one pipeline, and returns the first error. It cuts the connection if ctx ends meanwhile.
+// ask sends commands in one pipeline, and returns the first error. It cuts the connection if ctx
+// ends meanwhile.
 func (c *censusConn) ask(ctx context.Context, cmds [][]any) (got censusAnswer, err error) {
 	defer wire.Recover(&err)
 	defer context.AfterFunc(ctx, func() { _ = c.conn.Wire.Close() })()

@@ -15,8 +15,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Conn is one checked connection to a node. It belongs to one goroutine; only Close may be called by others.
-// It never redials: what is in flight, and in which order, can only be known on one connection.
+// Conn is one checked connection to a node. It belongs to one goroutine; only Close may be called
+// by others. It never redials: what is in flight, and in which order, can only be known on one
+// connection.
 type Conn struct {
 	Wire *wire.Conn
 	Time *redis.TimeCmd // the TIME command, reused for each reading of the clock
@@ -26,8 +27,9 @@ type Conn struct {
 	login  *login
 }
 
-// clientOptions turns the options of a user's client into those of our own connection. It connects as the client would, and its
-// answers have the node timeout. Nothing is retried, and what belongs to a shared client (hooks, limiter, caches) is left out.
+// clientOptions turns the options of a user's client into those of our own connection. It connects
+// as the client would, and its answers have the node timeout. Nothing is retried, and what belongs
+// to a shared client (hooks, limiter, caches) is left out.
 func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 	o := goredis.Connection(user)
 	goredis.ReplaceDefaultDialer(o)
@@ -50,7 +52,8 @@ func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 const defaultDialTimeout = 5 * time.Second
 
 // newConn speaks to the server behind nc for the first time: it logs in, reads the server's clock,
-// sees to the script and runs the voters' inspection, all before ctx ends. On an error nc is closed.
+// sees to the script and runs the voters' inspection, all before ctx ends. On an error nc is
+// closed.
 func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script scriptCheck, now func() clock.Instant,
 	inspection []redis.Cmder) (*Conn, Handshake, error) {
 	c := wrapConn(nc, opts)
@@ -71,7 +74,8 @@ func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script scrip
 func wrapConn(nc net.Conn, opts *redis.Options) *Conn {
 	w := wire.NewConn(nc)
 	c := &Conn{Wire: w, client: redis.NewClient(handOver(w, opts)), Time: redis.NewTimeCmd(context.Background(), "time")}
-	// Closing the client ends this Conn. Its own Close would return the socket to the client, which logs unread replies.
+	// Closing the client ends this Conn. Its own Close would return the socket to the client, which
+	// logs unread replies.
 	c.pipe = c.client.Conn().Pipeline()
 	return c
 }
@@ -96,8 +100,8 @@ func (c *Conn) Micros() (int64, bool) {
 	return micros, c.Time.Err() == nil && micros > 0 && micros <= protocol.MaxMicros
 }
 
-// Exchange sends commands in one pipeline and reads their replies. Its error is that of the connection, nil where every
-// command has a reply; a server's error stays with its command.
+// Exchange sends commands in one pipeline and reads their replies. Its error is that of the
+// connection, nil where every command has a reply; a server's error stays with its command.
 func (c *Conn) Exchange(cmds []redis.Cmder) (err error) {
 	defer wire.Recover(&err)
 	c.login.renew(func(auth redis.Cmder) { err = c.send(context.Background(), []redis.Cmder{auth}) })
@@ -136,8 +140,10 @@ func (c *Conn) Close() {
 	c.login.close()
 }
 
-// HasNewToken returns whether a streaming credentials provider has given a token that the server has not got.
+// HasNewToken returns whether a streaming credentials provider has given a token that the server
+// has not got.
 func (c *Conn) HasNewToken() bool { return c.login.isOutdated() }
 
-// RenewLogin passes AUTH to exchange if there is a new token. exchange returns when the command has its reply or has failed.
+// RenewLogin passes AUTH to exchange if there is a new token. exchange returns when the command has
+// its reply or has failed.
 func (c *Conn) RenewLogin(exchange func(auth redis.Cmder)) { c.login.renew(exchange) }

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// go-redis stops reading within the reply of EXEC where it knows the kind of error, and would take the rest of it for the
-// answer to what comes next.
+// go-redis stops reading within the reply of EXEC where it knows the kind of error, and would take
+// the rest of it for the answer to what comes next.
 func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, text := range []string{"OOM command not allowed when used memory > 'maxmemory'.", "NOPERM this user has no permissions", "READONLY You can't write against a read only replica.", "ERR other"} {

@@ -7,7 +7,8 @@ import (
 	"github.com/redlock/redlock/internal/node/wire"
 )
 
-// Finder leads to a standalone master whose address a user's callback gives, and whose options may depend on that address.
+// Finder leads to a standalone master whose address a user's callback gives, and whose options may
+// depend on that address.
 type Finder struct {
 	Addr    func(context.Context) (string, error)
 	Options func(addr string) *redis.Options // the result is read-only

@@ -18,7 +18,8 @@ type Handshake struct {
 	Clock       voters.ClockSample
 	Inspection  []redis.Cmder // with their replies
 	LacksScript bool          // the server still needs the lock script
-	// Forbidden is set if an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time.
+	// Forbidden is set if an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request,
+	// and Clock has no time.
 	Forbidden error
 }
 
@@ -27,7 +28,8 @@ type Handshake struct {
 type scriptCheck struct {
 	*protocol.Script
 	stateKey string // the call's key, by which a server with hash slots finds the shard
-	// onlyAsk is for a node that reconnects: it sends the script with its next pipeline, which spares its callers a round trip.
+	// onlyAsk is for a node that reconnects: it sends the script with its next pipeline, which
+	// spares its callers a round trip.
 	onlyAsk bool
 }
 
@@ -46,7 +48,8 @@ func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.I
 	}
 	asked := now()
 	err = c.send(ctx, append(cmds, inspection...))
-	// Where the connection itself was refused no command has an answer; one that the server refused has its own error.
+	// Where the connection itself was refused no command has an answer; one that the server refused
+	// has its own error.
 	if err != nil && (!wire.IsServerError(err) || errors.Is(c.Time.Err(), wire.ErrUnanswered)) {
 		return Handshake{}, err
 	}

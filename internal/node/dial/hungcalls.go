@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// hungCalls counts goroutines that hang in a user's callback: a dialer, a credentials provider, OnConnect, or a callback of TLS. Nothing can end
-// them, so the node leaves them behind and tries again. It waits ever longer for that, since the next call may hang as well.
+// hungCalls counts goroutines that hang in a user's callback: a dialer, a credentials provider,
+// OnConnect, or a callback of TLS. Nothing can end them, so the node leaves them behind and tries
+// again. It waits ever longer for that, since the next call may hang as well.
 type hungCalls struct {
 	count  atomic.Int32 // that have not returned
 	inARow atomic.Int32 // left behind since the last connection was made
@@ -21,8 +22,9 @@ func (h *hungCalls) succeeded() { h.inARow.Store(0) }
 
 func (h *hungCalls) areTooMany() bool { return h.count.Load() >= maxHungCalls }
 
-// callOrAbandon returns the result of step, or ctx's error if step still runs some time after ctx has ended: at first after patience, which
-// doubles as more steps hang. A result that comes later is closed.
+// callOrAbandon returns the result of step, or ctx's error if step still runs some time after ctx
+// has ended: at first after patience, which doubles as more steps hang. A result that comes later
+// is closed.
 func callOrAbandon[T interface{ close() }](ctx context.Context, h *hungCalls, patience time.Duration, step func() (T, error)) (none T, _ error) {
 	var result T
 	done, left := make(chan error), make(chan struct{})

@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// keepUnused is how long a census connection stays open without a question. An active pool asks each master at least every 30 s.
+// keepUnused is how long a census connection stays open without a question. An active pool asks
+// each master at least every 30 s.
 const keepUnused = 40 * time.Second
 
-// idleConns holds connections between two censuses, one for each address. The zero value closes what it is given.
+// idleConns holds connections between two censuses, one for each address. The zero value closes
+// what it is given.
 type idleConns struct {
 	mu     sync.Mutex // guards the fields below
 	users  int        // nodes that run: the last one closes all connections

@@ -12,17 +12,20 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// go-redis gets a fixed user name and password for each connection, never a provider: given a streaming one, it would send AUTH on a
-// connection whose replies we read. We pass new tokens on ourselves.
+// go-redis gets a fixed user name and password for each connection, never a provider: given a
+// streaming one, it would send AUTH on a connection whose replies we read. We pass new tokens on
+// ourselves.
 //
 //	the connection for requests   sends AUTH in its window, within a second
 //	a session                     sends AUTH before its next commands
 //	a subscription                connects again, since RESP2 allows no AUTH while subscribed
 
 const (
-	// slowestProvider is how long the first call of a dial may take, unless the dial timeout is longer. Other calls run beside it.
+	// slowestProvider is how long the first call of a dial may take, unless the dial timeout is
+	// longer. Other calls run beside it.
 	slowestProvider = time.Minute
-	// refusedTokenPause is the wait before a token is sent again. A server that refuses one keeps the earlier login.
+	// refusedTokenPause is the wait before a token is sent again. A server that refuses one keeps
+	// the earlier login.
 	refusedTokenPause = 5 * time.Second
 	// unsubscribeWait is how long a closing connection waits for the provider to let go.
 	unsubscribeWait = 10 * time.Millisecond
@@ -33,7 +36,8 @@ const errNoCredentials = reason.Text("its credentials provider does not answer")
 // account is a user name and a password.
 type account struct{ user, password string }
 
-// login is one connection's subscription to a StreamingCredentialsProvider. A nil login is that of fixed credentials.
+// login is one connection's subscription to a StreamingCredentialsProvider. A nil login is that of
+// fixed credentials.
 type login struct {
 	latest atomic.Pointer[account] // written by the provider
 	end    func()                  // unsubscribes, once
@@ -112,7 +116,8 @@ func (l *login) OnNext(c auth.Credentials) {
 	}
 }
 
-// OnError changes nothing: the connection serves for as long as the server lets it, and the next one subscribes anew.
+// OnError changes nothing: the connection serves for as long as the server lets it, and the next
+// one subscribes anew.
 func (l *login) OnError(error) {}
 
 // isOutdated returns whether there is a token to send.

@@ -117,7 +117,8 @@ func (r *race) newTry() *try {
 
 func (t *try) isPatient() bool { return t == t.race.patient }
 
-// dial calls the user's dialer. Only the try that is chosen gets a connection. ctx must end with t's.
+// dial calls the user's dialer. Only the try that is chosen gets a connection. ctx must end with
+// t's.
 func (t *try) dial(ctx context.Context, opts *redis.Options) (_ net.Conn, err error) {
 	// After a callback has hung, nothing says that a trace will show how far the dialer gets.
 	r := t.race

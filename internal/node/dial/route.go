@@ -20,7 +20,8 @@ type Route struct {
 	Cluster *cluster.Description // of a hash slot
 	Finder  *Finder              // of a standalone master that a callback names
 
-	// Current is set if the user replaces the client. It returns the route for one new connection, of the same kind. It may hang.
+	// Current is set if the user replaces the client. It returns the route for one new connection,
+	// of the same kind. It may hang.
 	Current func(context.Context) (Route, error)
 }
 
@@ -42,15 +43,17 @@ func (r Route) current(ctx context.Context, s *hungCalls, patience time.Duration
 // close is for callOrAbandon. The client stays the user's.
 func (Route) close() {}
 
-// lookupRoute gives lookups a route whatever Route.Current does: a node that could not look would stay with a replaced master. The latest
-// route often still finds the successor, and a poll of Sentinels needs no valid login to a master.
+// lookupRoute gives lookups a route whatever Route.Current does: a node that could not look would
+// stay with a replaced master. The latest route often still finds the successor, and a poll of
+// Sentinels needs no valid login to a master.
 type lookupRoute struct {
 	latest atomic.Pointer[Route] // nil: the first
 	asking atomic.Bool
 	hung   hungCalls // not the node's, which starts to count anew with each connection
 }
 
-// lookupPatience is how long a lookup waits for the current route. One that comes later serves the next lookup.
+// lookupPatience is how long a lookup waits for the current route. One that comes later serves the
+// next lookup.
 const lookupPatience = 500 * time.Millisecond
 
 // currentRoute returns the route for any new connection but a lookup's.
@@ -75,7 +78,8 @@ func (d *Dialer) latestRoute(ctx context.Context) (Route, error) {
 	return *cmp.Or(l.latest.Load(), &d.cfg.Route), ctx.Err()
 }
 
-// refresh asks for the current route in the background, until the user's function has returned or is left behind. stop cancels the call.
+// refresh asks for the current route in the background, until the user's function has returned or
+// is left behind. stop cancels the call.
 func (l *lookupRoute) refresh(first Route, stop <-chan struct{}) (done <-chan struct{}) {
 	ctx, cancel := context.WithTimeout(context.Background(), slowestProvider)
 	go func() {

@@ -9,9 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Envoy answers TIME by itself, with the microseconds since 1970 as the second number. It also sends
-// a script to the shard of its first key, so the other locks of a batch would get second owners.
-// go-redis adds the two numbers without a check, so we read the reply ourselves.
+// Envoy answers TIME by itself, with the microseconds since 1970 as the second number. It also
+// sends a script to the shard of its first key, so the other locks of a batch would get second
+// owners. go-redis adds the two numbers without a check, so we read the reply ourselves.
 
 // errMalformedTime begins with an error code, because it lasts: see reason.Explain.
 const errMalformedTime = reason.Text("ERR its TIME is malformed, as from Envoy, and a proxy that shards " +

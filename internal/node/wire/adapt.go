@@ -8,8 +8,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// ShieldDialer turns the faults of a user's dialer into errors: a panic, also of the error that it returns or when its
-// connection is closed, and a connection that is nil.
+// ShieldDialer turns the faults of a user's dialer into errors: a panic, also of the error that it
+// returns or when its connection is closed, and a connection that is nil.
 func ShieldDialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
 		defer Recover(&err)
@@ -32,8 +32,9 @@ func (s shielded) Close() (err error) {
 	return s.Conn.Close()
 }
 
-// WithDeadlines puts a pipe, which has deadlines, before a connection that has none, as those through an SSH tunnel. What hangs then
-// are the two goroutines between them; they end with the connection.
+// WithDeadlines puts a pipe, which has deadlines, before a connection that has none, as those
+// through an SSH tunnel. What hangs then are the two goroutines between them; they end with the
+// connection.
 func WithDeadlines(nc net.Conn) net.Conn {
 	near, far := net.Pipe()
 	carry := func(to, from net.Conn) {

@@ -1,7 +1,8 @@
-// Package wire speaks RESP2 on one network connection, with several pipelines in flight. It knows nothing of locks.
+// Package wire speaks RESP2 on one network connection, with several pipelines in flight. It knows
+// nothing of locks.
 //
-// It trusts neither end: the size of a server's replies is bounded, and a panic in a user's net.Conn becomes an error. A delay of this
-// process is not reported as the server's timeout.
+// It trusts neither end: the size of a server's replies is bounded, and a panic in a user's
+// net.Conn becomes an error. A delay of this process is not reported as the server's timeout.
 package wire
 
 import (
@@ -36,7 +37,8 @@ type Conn struct {
 	writes  writeLimit
 }
 
-// NewConn wraps a new connection. It ignores deadlines until Established is called: whoever connects closes it if that takes too long.
+// NewConn wraps a new connection. It ignores deadlines until Established is called: whoever
+// connects closes it if that takes too long.
 func NewConn(nc net.Conn) *Conn { return &Conn{Conn: nc, connecting: true} }
 
 // Established ends the handshake, so that deadlines apply.
@@ -55,11 +57,12 @@ func (w *Conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// alertWait is how long a server that has closed a new connection may take to say why: what it said is there, or lost.
+// alertWait is how long a server that has closed a new connection may take to say why: what it said
+// is there, or lost.
 const alertWait = 10 * time.Millisecond
 
-// tlsAlert reads why a new connection was closed. A TLS server that asks for a client certificate says so only after the handshake, so the
-// first write fails. It returns nil if there is no alert.
+// tlsAlert reads why a new connection was closed. A TLS server that asks for a client certificate
+// says so only after the handshake, so the first write fails. It returns nil if there is no alert.
 func (w *Conn) tlsAlert() error {
 	w.connecting = false
 	_ = w.SetReadDeadline(time.Now().Add(alertWait))
@@ -72,8 +75,8 @@ func (w *Conn) tlsAlert() error {
 	return nil
 }
 
-// A busy process may come too late to read what the server said in time. So what is there already is read all the same, however long
-// ago the deadline has passed.
+// A busy process may come too late to read what the server said in time. So what is there already
+// is read all the same, however long ago the deadline has passed.
 const (
 	lastLook = time.Millisecond // how long that may take; the deadline is set as much earlier
 	maxLooks = 1000             // for one deadline, so that a reply that trickles in has an end
@@ -160,8 +163,9 @@ func (w *Conn) KeepsDeadlines(limit time.Duration) bool {
 // maxGreeting is how much of a first reply is kept: that to HELLO as far as the server's mode.
 const maxGreeting = 160
 
-// Rejection returns what a server says to a connection that it closes unasked: there are too many, or it is protected. It returns nil if
-// the server said nothing like that. go-redis takes the text for the answer to HELLO, goes on, and finds a broken pipe.
+// Rejection returns what a server says to a connection that it closes unasked: there are too many,
+// or it is protected. It returns nil if the server said nothing like that. go-redis takes the text
+// for the answer to HELLO, goes on, and finds a broken pipe.
 func (w *Conn) Rejection() error {
 	line, _, _ := strings.Cut(w.greeting, "\r\n")
 	line, _, _ = strings.Cut(line, ".") // the rest advises how to reconfigure it

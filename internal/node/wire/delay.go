@@ -18,7 +18,8 @@ type Limits struct{ Overdue, Fail time.Duration }
 // Delay returns what the reader has found so far. A delay of this process does not count.
 func (p *Pipeline) Delay() Delay { return Delay(p.delay.Load()) }
 
-// patientReader reads on when a deadline has passed, and only marks the pipeline, until Limits.Fail.
+// patientReader reads on when a deadline has passed, and only marks the pipeline, until
+// Limits.Fail.
 type patientReader struct {
 	window   *Window
 	pipeline *Pipeline // whose replies are next

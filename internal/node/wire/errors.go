@@ -14,20 +14,23 @@ import (
 // ErrUnanswered marks commands until their reply is read, however their pipeline ends.
 const ErrUnanswered = reason.Text("the connection ended before the reply")
 
-// IsServerError says whether err is an error reply, as opposed to a connection that failed or spoke gibberish.
+// IsServerError says whether err is an error reply, as opposed to a connection that failed or spoke
+// gibberish.
 func IsServerError(err error) bool {
 	var server redis.Error
 	return errors.As(err, &server)
 }
 
-// IsTimeout says whether err means that the server did not answer in time, as opposed to a connection that was cut.
+// IsTimeout says whether err means that the server did not answer in time, as opposed to a
+// connection that was cut.
 func IsTimeout(err error) bool {
 	var network net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }
 
-// Recover turns a panic below a connection (a parser fed with nonsense, a user's dialer or credentials provider)
-// into an error: that node has failed, nothing else has. It must be deferred directly.
+// Recover turns a panic below a connection (a parser fed with nonsense, a user's dialer or
+// credentials provider) into an error: that node has failed, nothing else has. It must be deferred
+// directly.
 func Recover(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("its connection panicked at %s: %v", reason.PanicSite(), p)

@@ -2,8 +2,9 @@ package wire
 
 import "github.com/redlock/redlock/internal/reason"
 
-// What a reply to one of our requests may look like. A server is free to lie: go-redis allocates what a length header
-// announces and recurses into nested replies, so both are bounded before it sees them.
+// What a reply to one of our requests may look like. A server is free to lie: go-redis allocates
+// what a length header announces and recurses into nested replies, so both are bounded before it
+// sees them.
 const (
 	maxReplyBulk  = 1 << 20 // bytes of one string
 	maxReplyItems = 1 << 14 // elements of one array or map: CLUSTER SLOTS may have one per slot
@@ -14,8 +15,8 @@ const (
 // ErrMalformed ends a connection whose replies break the protocol or these bounds.
 const ErrMalformed = reason.Text("sent something that is not a Redis reply, or one too large to be meant for us")
 
-// replyShape follows the framing of a RESP2 or RESP3 stream, byte by byte, without keeping any of it.
-// https://redis.io/docs/latest/develop/reference/protocol-spec/
+// replyShape follows the framing of a RESP2 or RESP3 stream, byte by byte, without keeping any of
+// it. https://redis.io/docs/latest/develop/reference/protocol-spec/
 type replyShape struct {
 	kind  byte               // first byte of the header line being read; 0 between lines
 	line  int                // its length so far
@@ -40,7 +41,8 @@ func (s *replyShape) accept(p []byte) bool {
 		if s.kind == 0 {
 			s.kind, s.line, s.size, s.neg = c, 0, 0, false
 			if c == '-' && s.depth > 0 {
-				// go-redis stops reading at a nested error and takes the rest for the next reply (v9.23.0).
+				// go-redis stops reading at a nested error and takes the rest for the next reply
+				// (v9.23.0).
 				return false
 			}
 			continue

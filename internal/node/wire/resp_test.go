@@ -63,7 +63,8 @@ func TestCallersCanTestAServersErrorAsWithGoRedis(t *testing.T) {
 	require.True(t, redis.HasErrorPrefix(serverError("BUSY Redis is busy running a script."), "BUSY"))
 }
 
-// Whatever readReply accepts, an independent parser reads alike and to the same byte. It does not matter how the stream is cut into pieces.
+// Whatever readReply accepts, an independent parser reads alike and to the same byte. It does not
+// matter how the stream is cut into pieces.
 func FuzzReadReply(f *testing.F) {
 	for _, seed := range []string{"*2\r\n:1700000000000000\r\n*3\r\n:1\r\n:-1\r\n$3\r\nabc\r\n:0\r\n", "-NOSCRIPT\r\n+OK\r\n$-1\r\n", "*1\r\n-ERR\r\n", "$3\r\nab"} {
 		f.Add([]byte(seed))

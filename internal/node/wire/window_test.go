@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The stream is out of step after such a reply, so the next one is given to no command, although it would fit.
+// The stream is out of step after such a reply, so the next one is given to no command, although it
+// would fit.
 func TestAReplyThatDoesNotFitItsCommandEndsTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()

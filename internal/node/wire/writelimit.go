@@ -9,13 +9,14 @@ import (
 	"github.com/redlock/redlock/internal/overtime"
 )
 
-// writeLimit closes a connection on which a write hangs. The connection's own deadline would also fail a write that this process has
-// begun late, and TLS allows no second try.
+// writeLimit closes a connection on which a write hangs. The connection's own deadline would also
+// fail a write that this process has begun late, and TLS allows no second try.
 type writeLimit struct {
 	mu    sync.Mutex // guards the fields below
 	due   time.Time  // of the write that is under way; zero if there is none
 	timer *time.Timer
-	// armed is when the timer fires; zero if it does not. It is rarely set, since nearly every write ends at once.
+	// armed is when the timer fires; zero if it does not. It is rarely set, since nearly every
+	// write ends at once.
 	armed   time.Time
 	ended   chan struct{} // closed at the end of an overdue write; nil unless check waits for that
 	expired bool
@@ -76,7 +77,8 @@ func (l *writeLimit) check(nc net.Conn) {
 	_ = nc.SetWriteDeadline(time.Now()) // a wrapper's Close may wait for the write
 }
 
-// overdue returns a channel that is closed when the overdue write ends; nil if there is no such write.
+// overdue returns a channel that is closed when the overdue write ends; nil if there is no such
+// write.
 func (l *writeLimit) overdue() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

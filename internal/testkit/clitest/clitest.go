@@ -1,4 +1,5 @@
-// Package clitest is the kit for tests of redlock's commands. It makes the test binary the command, so that nothing has to be built.
+// Package clitest is the kit for tests of redlock's commands. It makes the test binary the command,
+// so that nothing has to be built.
 package clitest
 
 import (
@@ -26,7 +27,8 @@ const Patience = time.Minute
 
 var groups []cli.Group // set by Main, then read-only
 
-// Main is a package's TestMain. In every process that descends from the tests, the binary is redlock with these commands.
+// Main is a package's TestMain. In every process that descends from the tests, the binary is
+// redlock with these commands.
 func Main(m *testing.M, commands ...cli.Group) {
 	const envDescendant = "REDLOCK_TEST_DESCENDANT"
 	groups = commands
@@ -39,7 +41,8 @@ func Main(m *testing.M, commands ...cli.Group) {
 	}
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
 		if signal.Ignored(s) {
-			// The tests run under nohup or in the background, and redlock would ignore the signal, too.
+			// The tests run under nohup or in the background, and redlock would ignore the signal,
+			// too.
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
@@ -47,8 +50,9 @@ func Main(m *testing.M, commands ...cli.Group) {
 	os.Exit(m.Run())
 }
 
-// collectRarely saves time, for embedded nodes allocate a Lua interpreter for each call. It does nothing under the race detector: there
-// the process would grow to a gigabyte, and the page faults would cost more than the collections.
+// collectRarely saves time, for embedded nodes allocate a Lua interpreter for each call. It does
+// nothing under the race detector: there the process would grow to a gigabyte, and the page faults
+// would cost more than the collections.
 func collectRarely() {
 	if build, ok := debug.ReadBuildInfo(); ok && !slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		debug.SetGCPercent(1000)
@@ -64,8 +68,8 @@ func Execute(t *testing.T, code int, args ...string) (stdout, stderr string) {
 	return out.String(), errs.String()
 }
 
-// IfSlow returns t for an assertion about an exit code. It marks a failure as a matter of timing if redlock gave up on slow nodes, and no
-// node's reason says "no vote".
+// IfSlow returns t for an assertion about an exit code. It marks a failure as a matter of timing if
+// redlock gave up on slow nodes, and no node's reason says "no vote".
 func IfSlow(t *testing.T, got int, stderr string) testing.TB {
 	gaveUp := (got == cli.ExitNoQuorum || got == cli.ExitIncomplete) && strings.Contains(stderr, "no quorum")
 	if gaveUp && !strings.Contains(stderr, "no vote") {
@@ -132,7 +136,8 @@ func Launch(t *testing.T, ns *redlocktest.Nodes, args []string, with ...Setup) *
 	return r
 }
 
-// Code waits for the end of redlock. It returns the exit code, or the negative number of the signal that ended redlock.
+// Code waits for the end of redlock. It returns the exit code, or the negative number of the signal
+// that ended redlock.
 func (r *Process) Code() int {
 	r.t.Helper()
 	code := Await(r.t, "the end of redlock", r.Ended)

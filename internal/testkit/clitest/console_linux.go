@@ -45,7 +45,8 @@ func OnConsole(t *testing.T) (*Console, Setup) {
 	}
 }
 
-// keepOutputOnSignal sets NOFLSH. Otherwise Ctrl-C discards what a process has written and the kernel has not yet passed to the screen.
+// keepOutputOnSignal sets NOFLSH. Otherwise Ctrl-C discards what a process has written and the
+// kernel has not yet passed to the screen.
 func keepOutputOnSignal(fd int) error {
 	mode, err := unix.IoctlGetTermios(fd, unix.TCGETS)
 	if err != nil {
@@ -101,7 +102,8 @@ func (c *Console) Shows(s string) {
 	}
 }
 
-// HasErased requires that the last line with a text was erased. Call it after the process has ended.
+// HasErased requires that the last line with a text was erased. Call it after the process has
+// ended.
 func (c *Console) HasErased(s string) {
 	c.t.Helper()
 	const end = "<end>" // its echo follows all output

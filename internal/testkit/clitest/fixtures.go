@@ -43,8 +43,9 @@ func List(ns *redlocktest.Nodes) string { return strings.Join(ns.URLs(), ",") }
 // RunTrue returns the arguments of redlock run for a command that does nothing.
 func RunTrue(keysAndFlags string) []string { return strings.Fields("run " + keysAndFlags + " -- true") }
 
-// WriteScript writes a program while nothing is forked: a child that another test starts at that moment would inherit the
-// open file, and until it has become its own program nobody could run this one ("text file busy").
+// WriteScript writes a program while nothing is forked: a child that another test starts at that
+// moment would inherit the open file, and until it has become its own program nobody could run this
+// one ("text file busy").
 func WriteScript(t *testing.T, path, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
@@ -67,7 +68,8 @@ func ReadFile(t *testing.T, path string) string {
 	return string(text)
 }
 
-// IssueCertificate writes a certificate for 127.0.0.1 that is its own authority, and its key. It returns their paths.
+// IssueCertificate writes a certificate for 127.0.0.1 that is its own authority, and its key. It
+// returns their paths.
 func IssueCertificate(t *testing.T, end time.Time) cli.TLSFiles {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -22,7 +22,8 @@ import (
 // Peers are fake servers, in the order of a pool's nodes.
 type Peers = []*peer.Faulty
 
-// NewPeer starts fake server number i, until the test ends. It is as `redlock init` leaves a server.
+// NewPeer starts fake server number i, until the test ends. It is as `redlock init` leaves a
+// server.
 func NewPeer(t *testing.T, i int) *peer.Faulty {
 	p := peer.NewFaulty(fmt.Sprintf("10.0.0.%d:6379", i+1))
 	t.Cleanup(p.Stop)
@@ -49,7 +50,8 @@ func ClientOptions(ps Peers) []*redis.Options {
 
 var starting sync.Mutex // guards clock.Simulate
 
-// StartPool returns a pool that reads the clock c, and closes it when the test ends. newPool is redlock.New.
+// StartPool returns a pool that reads the clock c, and closes it when the test ends. newPool is
+// redlock.New.
 func StartPool[P io.Closer, O any](t *testing.T, newPool func([]*redis.Client, ...O) (P, error), nodes []*redis.Options, c *Clock, opts ...O) P {
 	t.Helper()
 	starting.Lock()
@@ -75,7 +77,8 @@ func NewClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 	return clients
 }
 
-// Clock is a pool's boot clock, which counts suspension. It follows virtual time, and a test can move it on its own.
+// Clock is a pool's boot clock, which counts suspension. It follows virtual time, and a test can
+// move it on its own.
 type Clock struct {
 	Hook  func() time.Duration // if set, its result is added to every reading
 	Wall  time.Duration        // how far the machine's time of day is ahead
@@ -85,7 +88,8 @@ type Clock struct {
 // Jump steps the clock by d.
 func (c *Clock) Jump(d time.Duration) { c.ahead.Add(int64(d)) }
 
-// Suspend is a jump during which the peers' clocks run on, as they do while a client's machine sleeps.
+// Suspend is a jump during which the peers' clocks run on, as they do while a client's machine
+// sleeps.
 func (c *Clock) Suspend(d time.Duration, ps Peers) {
 	synctest.Wait() // no reading of the clocks falls between the steps
 	c.Jump(d)

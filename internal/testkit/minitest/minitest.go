@@ -1,8 +1,10 @@
 // Package minitest starts and closes a miniredis safely.
 //
-// The Close of miniredis clears its server field before it waits for running commands, and an INFO that reads the field then panics.
-// Closing the pool first does not help: its last INFO may still be in the socket. So tests use this package in place of miniredis.RunT and
-// Close. Users need not: the hook of redlocktest.InitMiniredis answers the pool's INFO, and a best-effort pool names a section.
+// The Close of miniredis clears its server field before it waits for running commands, and an INFO
+// that reads the field then panics. Closing the pool first does not help: its last INFO may still
+// be in the socket. So tests use this package in place of miniredis.RunT and Close. Users need not:
+// the hook of redlocktest.InitMiniredis answers the pool's INFO, and a best-effort pool names a
+// section.
 package minitest
 
 import (

@@ -15,8 +15,9 @@ import (
 // Slots is the number of hash slots.
 const Slots = 16384
 
-// Cluster is a fake Redis Cluster for virtual time. Each member has its own view of the topology, and learns only from the members that
-// it reaches. Replication is asynchronous. By default, nothing is served while a slot has no live master.
+// Cluster is a fake Redis Cluster for virtual time. Each member has its own view of the topology,
+// and learns only from the members that it reaches. Replication is asynchronous. By default,
+// nothing is served while a slot has no live master.
 //
 // A command holds the Mu of its member. Whatever concerns several members holds the Mu of all.
 type Cluster struct {
@@ -32,7 +33,8 @@ type Cluster struct {
 	stop, stopped chan struct{}
 }
 
-// ClusterNode is a member of a cluster. Its faults are those of Faulty, which concern clients only, and its own methods.
+// ClusterNode is a member of a cluster. Its faults are those of Faulty, which concern clients only,
+// and its own methods.
 type ClusterNode struct {
 	*Faulty
 	ID string // the node id, which outlasts restarts
@@ -50,8 +52,8 @@ type ClusterNode struct {
 	down           bool           // see SetDown
 }
 
-// NewCluster starts a cluster whose masters have equal shares of the slots, and each so many replicas. Its addresses are 10.<network>.0.x.
-// The caller calls Stop at the end.
+// NewCluster starts a cluster whose masters have equal shares of the slots, and each so many
+// replicas. Its addresses are 10.<network>.0.x. The caller calls Stop at the end.
 func NewCluster(network, masters, replicas int) *Cluster {
 	c := &Cluster{nodeTimeout: 15 * time.Second, pingEvery: time.Second, epoch: masters, stop: make(chan struct{}), stopped: make(chan struct{})}
 	size := masters * (1 + replicas)
@@ -102,10 +104,12 @@ func (c *Cluster) change(f func()) {
 // SetNodeTimeout sets cluster-node-timeout; the default is 15 s.
 func (c *Cluster) SetNodeTimeout(d time.Duration) { c.change(func() { c.nodeTimeout = d }) }
 
-// SetPingInterval sets how old a pong may be before the next ping. The default is a second; Redis waits up to half the node timeout.
+// SetPingInterval sets how old a pong may be before the next ping. The default is a second; Redis
+// waits up to half the node timeout.
 func (c *Cluster) SetPingInterval(d time.Duration) { c.change(func() { c.pingEvery = d }) }
 
-// AllowPartialCoverage sets cluster-require-full-coverage to no: a member serves its slots while it reaches most masters.
+// AllowPartialCoverage sets cluster-require-full-coverage to no: a member serves its slots while it
+// reaches most masters.
 func (c *Cluster) AllowPartialCoverage() { c.change(func() { c.partial = true }) }
 
 // SetDown makes all members answer CLUSTERDOWN, whatever their views.
@@ -140,7 +144,8 @@ func (c *Cluster) at(addr string) *ClusterNode {
 	return nil
 }
 
-// Master returns the member that claims a slot with the highest config epoch. All views end up with it.
+// Master returns the member that claims a slot with the highest config epoch. All views end up with
+// it.
 func (c *Cluster) Master(slot int) (master *ClusterNode) {
 	c.change(func() { master = c.master(slot) })
 	return master
@@ -196,6 +201,6 @@ func (m *ClusterNode) Marker(slot int) (marker string) {
 	return marker
 }
 
-// StateKey returns the key of the hash that the last call of the lock script used. So Voted, Released and Renewed can tell the slot. m.Mu
-// must be held.
+// StateKey returns the key of the hash that the last call of the lock script used. So Voted,
+// Released and Renewed can tell the slot. m.Mu must be held.
 func (m *ClusterNode) StateKey() string { return m.state }

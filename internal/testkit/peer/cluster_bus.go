@@ -75,8 +75,8 @@ func (m *ClusterNode) readPong(from *ClusterNode) {
 	known.pingSent, known.pongReceived, known.failed = time.Time{}, time.Now(), false
 }
 
-// hear takes in a message. It tells only the sender's own role and slots: no member passes on the claim of a third, except to correct an
-// outdated one.
+// hear takes in a message. It tells only the sender's own role and slots: no member passes on the
+// claim of a third, except to correct an outdated one.
 func (m *ClusterNode) hear(sender *ClusterNode) {
 	known := m.about(sender)
 	known.master, known.epoch = sender.self().master, sender.self().epoch
@@ -97,7 +97,8 @@ func (m *ClusterNode) hear(sender *ClusterNode) {
 	}
 }
 
-// assign gives a range of slots another owner. A master deletes the keys that it has lost. A shard that has lost all follows the new owner.
+// assign gives a range of slots another owner. A master deletes the keys that it has lost. A shard
+// that has lost all follows the new owner.
 func (m *ClusterNode) assign(slots int, owner *ClusterNode) {
 	before := m.view.owners[slots]
 	m.view.owners[slots] = owner
@@ -146,7 +147,8 @@ func (m *ClusterNode) announce() {
 	m.cluster.replicate()
 }
 
-// replicate copies each master's data to the replicas that it reaches. It takes a master long to notice that one is gone.
+// replicate copies each master's data to the replicas that it reaches. It takes a master long to
+// notice that one is gone.
 func (c *Cluster) replicate() {
 	for _, m := range c.Members {
 		connected, served := 0, 0

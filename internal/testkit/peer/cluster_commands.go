@@ -17,8 +17,8 @@ var (
 	tryAgain    = failure("TRYAGAIN Multiple keys request during rehashing of slot")
 )
 
-// fromClient answers the commands that only a cluster has, and those that this member must not run. Counts has the latter by their
-// error codes, such as MOVED.
+// fromClient answers the commands that only a cluster has, and those that this member must not run.
+// Counts has the latter by their error codes, such as MOVED.
 func (m *ClusterNode) fromClient(c *Session, name string, args []string) (reply resp.Value, ok bool) {
 	if refusal, refused := m.route(name, args); refused {
 		code, _, _ := strings.Cut(refusal.Text, " ")
@@ -50,7 +50,8 @@ func (m *ClusterNode) fromClient(c *Session, name string, args []string) (reply 
 	return failure("ERR unknown subcommand"), true
 }
 
-// fromScript is fromClient for a script. Redis checks each of its commands again, so during a migration it cannot use a missing key.
+// fromScript is fromClient for a script. Redis checks each of its commands again, so during a
+// migration it cannot use a missing key.
 func (m *ClusterNode) fromScript(name string, args []string) (reply resp.Value, ok bool) {
 	switch refusal, refused := m.route(name, args); {
 	case refusal.Text == clusterDown.Text:

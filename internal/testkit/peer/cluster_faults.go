@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Partition cuts the bus and replication between m and the others, in both directions. Clients still reach them; see Site.
+// Partition cuts the bus and replication between m and the others, in both directions. Clients
+// still reach them; see Site.
 func (m *ClusterNode) Partition(others ...*ClusterNode) {
 	m.cluster.change(func() {
 		for _, other := range others {
@@ -31,7 +32,8 @@ func (m *ClusterNode) Rejoin() {
 	})
 }
 
-// Freeze stops the process at the worst moment: it has just pinged all members, and their pongs wait in its sockets.
+// Freeze stops the process at the worst moment: it has just pinged all members, and their pongs
+// wait in its sockets.
 func (m *ClusterNode) Freeze() {
 	m.cluster.change(func() {
 		if m.runs() {
@@ -61,8 +63,8 @@ func (m *ClusterNode) Kill() {
 	m.Thaw()
 }
 
-// Reboot starts a new process, with the old one's data if keeping is set. It has the old view from nodes.conf, and like Redis it dates
-// all pongs to its start.
+// Reboot starts a new process, with the old one's data if keeping is set. It has the old view from
+// nodes.conf, and like Redis it dates all pongs to its start.
 func (m *ClusterNode) Reboot(keeping bool) {
 	m.Kill()
 	m.Restart(keeping)
@@ -74,8 +76,8 @@ func (m *ClusterNode) Reboot(keeping bool) {
 	})
 }
 
-// FailOver does CLUSTER FAILOVER: a replica gets its master's last writes, and takes its place. It returns false, and does nothing, unless m
-// is a replica that reaches its master and most masters.
+// FailOver does CLUSTER FAILOVER: a replica gets its master's last writes, and takes its place. It
+// returns false, and does nothing, unless m is a replica that reaches its master and most masters.
 func (m *ClusterNode) FailOver() (ok bool) {
 	m.cluster.change(func() {
 		master := m.self().master
@@ -87,8 +89,8 @@ func (m *ClusterNode) FailOver() (ok bool) {
 	return ok
 }
 
-// TakeOver does CLUSTER FAILOVER TAKEOVER: a replica takes its master's slots, with the data that it has, and asks nobody. It returns false
-// unless m is a running replica.
+// TakeOver does CLUSTER FAILOVER TAKEOVER: a replica takes its master's slots, with the data that
+// it has, and asks nobody. It returns false unless m is a running replica.
 func (m *ClusterNode) TakeOver() (ok bool) {
 	m.cluster.change(func() {
 		if ok = m.self().master != nil && m.runs(); ok {
@@ -98,7 +100,8 @@ func (m *ClusterNode) TakeOver() (ok bool) {
 	return ok
 }
 
-// BumpEpoch does CLUSTER BUMPEPOCH. A master that was replaced, and has yet to hear of it, wins its slots back without a promotion.
+// BumpEpoch does CLUSTER BUMPEPOCH. A master that was replaced, and has yet to hear of it, wins its
+// slots back without a promotion.
 func (m *ClusterNode) BumpEpoch() { m.cluster.change(m.announce) }
 
 // Migration is the move of one slot to another master. It ends with Finish or Abandon.
@@ -138,7 +141,8 @@ func (g *Migration) isOpen() bool {
 	return g.from.migrations[g.slot] == g && g.to.migrations[g.slot] == g && g.from.reaches(g.to) && g.from.owner(g.slot) == g.from
 }
 
-// Finish moves the remaining keys, and gives the slot to the target. If a fault is in the way, it abandons the migration.
+// Finish moves the remaining keys, and gives the slot to the target. If a fault is in the way, it
+// abandons the migration.
 func (g *Migration) Finish() {
 	c := g.to.cluster
 	c.change(func() {
@@ -154,7 +158,8 @@ func (g *Migration) Finish() {
 	})
 }
 
-// Abandon does CLUSTER SETSLOT STABLE on both ends. The keys that were moved stay on the target, where no client finds them.
+// Abandon does CLUSTER SETSLOT STABLE on both ends. The keys that were moved stay on the target,
+// where no client finds them.
 func (g *Migration) Abandon() { g.to.cluster.change(g.close) }
 
 func (g *Migration) close() {

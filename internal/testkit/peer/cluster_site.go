@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// Site is a place from which clients reach some members of a cluster. Packets to and from the others are dropped.
+// Site is a place from which clients reach some members of a cluster. Packets to and from the
+// others are dropped.
 type Site struct {
 	cluster *Cluster
 
@@ -20,7 +21,8 @@ type Site struct {
 // NewSite returns a site that reaches all members.
 func (c *Cluster) NewSite() *Site { return &Site{cluster: c, conns: map[*siteConn]*ClusterNode{}} }
 
-// Block puts these members out of reach, and all others within reach. A connection that was blocked stays silent.
+// Block puts these members out of reach, and all others within reach. A connection that was blocked
+// stays silent.
 func (s *Site) Block(members ...*ClusterNode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// view is what one member believes about its cluster. The functions in this file need that member's Mu.
+// view is what one member believes about its cluster. The functions in this file need that member's
+// Mu.
 type view struct {
 	owners  []*ClusterNode // by index in Cluster.starts; nil: none
 	members []acquaintance // by index, itself included

@@ -10,7 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// Execute runs one command and appends the reply to out. If cut is set, the caller must close the connection instead of replying.
+// Execute runs one command and appends the reply to out. If cut is set, the caller must close the
+// connection instead of replying.
 func (s *Server) Execute(c *Session, args []string, out []byte) (_ []byte, cut bool) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
@@ -71,7 +72,8 @@ func (s *Server) fromClient(c *Session, name string, args []string) resp.Value {
 	return s.command(name, args)
 }
 
-// intercept counts a client's command or script, and returns the reply that a test has chosen for it, if any.
+// intercept counts a client's command or script, and returns the reply that a test has chosen for
+// it, if any.
 func (s *Server) intercept(name string) (reply resp.Value, ok bool) {
 	s.count(name)
 	if text := s.Errs[name]; text != "" {

@@ -6,7 +6,8 @@ import (
 	"net/http/httptrace"
 )
 
-// Connect runs the TCP connect of a fake dialer, and shows it to the hooks in ctx as net.Dialer does.
+// Connect runs the TCP connect of a fake dialer, and shows it to the hooks in ctx as net.Dialer
+// does.
 func Connect(ctx context.Context, connect func() error) error {
 	hooks := httptrace.ContextClientTrace(ctx)
 	if hooks == nil {

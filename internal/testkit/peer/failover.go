@@ -5,13 +5,15 @@ import (
 	"maps"
 )
 
-// Promote makes the server a master. keys and fields are the data that it had received as a replica.
+// Promote makes the server a master. keys and fields are the data that it had received as a
+// replica.
 func (s *Server) Promote(keys map[string]Value, fields map[string]string) {
 	s.Do(func() { s.Promoted, s.Keys, s.Fields = newRun(), maps.Clone(keys), maps.Clone(fields) })
 }
 
-// FailOver replaces the server by a replica with the given data. run is the replica's run id; if it is empty, the replica has a new one.
-// FailOver returns the old master, which keeps its data and its subscribers.
+// FailOver replaces the server by a replica with the given data. run is the replica's run id; if it
+// is empty, the replica has a new one. FailOver returns the old master, which keeps its data and
+// its subscribers.
 func (s *Server) FailOver(run string, keys map[string]Value, fields map[string]string) *Server {
 	old := NewServer()
 	s.Do(func() {
@@ -26,7 +28,8 @@ func (s *Server) FailOver(run string, keys map[string]Value, fields map[string]s
 	return old
 }
 
-// Demote makes an old master a replica of the new one. It refuses writes, and passes on the messages that the master publishes.
+// Demote makes an old master a replica of the new one. It refuses writes, and passes on the
+// messages that the master publishes.
 func (s *Server) Demote(master *Server) {
 	s.Do(func() {
 		s.Info["role"] = "slave"

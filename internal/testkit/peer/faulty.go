@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// Faulty is a Server whose faults a test can choose. Clients reach it through net.Pipe. It works in virtual time.
+// Faulty is a Server whose faults a test can choose. Clients reach it through net.Pipe. It works in
+// virtual time.
 type Faulty struct {
 	*Server
 	Name string
@@ -82,7 +83,8 @@ func (p *Faulty) Refuse() {
 	p.Cut()
 }
 
-// Freeze stops the server's process. After Thaw it executes the commands that have arrived meanwhile.
+// Freeze stops the server's process. After Thaw it executes the commands that have arrived
+// meanwhile.
 func (p *Faulty) Freeze() { p.Do(func() { p.gate = make(chan struct{}) }) }
 
 // Thaw ends a freeze.
@@ -175,8 +177,8 @@ type socket struct{ net.Conn }
 
 func (socket) LocalAddr() net.Addr { return &net.TCPAddr{} }
 
-// ready waits until a command may be executed. arrived is when it arrived, and number is that of its connection. ready returns false if the
-// command will never be executed.
+// ready waits until a command may be executed. arrived is when it arrived, and number is that of
+// its connection. ready returns false if the command will never be executed.
 func (p *Faulty) ready(arrived time.Time, number int) bool {
 	p.Mu.Lock()
 	wait, hole := time.Until(arrived.Add(p.Delay)), p.BlackHole || number <= p.gone

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// Value is the value of a key: a hash or a sorted set if it has one, else a string. Snapshots share Hash and Set, so commands replace them
-// instead of changing them.
+// Value is the value of a key: a hash or a sorted set if it has one, else a string. Snapshots share
+// Hash and Set, so commands replace them instead of changing them.
 type Value struct {
 	S       string
 	Hash    map[string]string
@@ -46,7 +46,8 @@ func (v Value) dataType() dataType {
 	return stringType
 }
 
-// expired returns whether a key is gone. Servers count whole milliseconds, and a key is there until its last one is over.
+// expired returns whether a key is gone. Servers count whole milliseconds, and a key is there until
+// its last one is over.
 func (v Value) expired(now time.Time) bool {
 	return !v.Expires.IsZero() && v.Expires.UnixMilli() < now.UnixMilli()
 }
@@ -57,7 +58,8 @@ func (s *Server) Get(key string) (Value, bool) {
 	return e.Value, e.exists
 }
 
-// entry is a key as a command finds it. Its methods are the commands; they get the arguments that follow the key.
+// entry is a key as a command finds it. Its methods are the commands; they get the arguments that
+// follow the key.
 type entry struct {
 	Value
 	s      *Server
@@ -164,7 +166,8 @@ func (e entry) getrange(args []string) resp.Value {
 	return bulk(e.S[from:to])
 }
 
-// bounds turns two inclusive indexes, which count from the end if they are negative, into the bounds of a slice of length n.
+// bounds turns two inclusive indexes, which count from the end if they are negative, into the
+// bounds of a slice of length n.
 func bounds(first, last string, n int) (from, to int, ok bool) {
 	from, errFrom := strconv.Atoi(first)
 	to, errTo := strconv.Atoi(last)

@@ -24,7 +24,8 @@ func (s *Server) Owner(key string) (owner string) {
 	return owner
 }
 
-// Live returns the number of keys, without offers, sorted sets and the notes of queues. s.Mu must be held.
+// Live returns the number of keys, without offers, sorted sets and the notes of queues. s.Mu must
+// be held.
 func (s *Server) Live() (n int) {
 	for key := range s.Keys {
 		if v, ok := s.Get(key); ok && v.Set == nil && !isQueue(key) && !isState(key) && !protocol.IsOffer(v.S) {
@@ -44,13 +45,15 @@ func (s *Server) Waiting() (n int) {
 	return n
 }
 
-// Tokens returns who has a key: its owner or its readers. An offer is nobody's, and so is the record of a try to adopt.
+// Tokens returns who has a key: its owner or its readers. An offer is nobody's, and so is the
+// record of a try to adopt.
 func (s *Server) Tokens(key string) (all []string) {
 	s.Do(func() { all = s.TokensIn(s.Keys, key, s.Now()) })
 	return all
 }
 
-// TokensIn is like Tokens for the server's keys or a snapshot of them, at a moment of its clock. s.Mu must be held.
+// TokensIn is like Tokens for the server's keys or a snapshot of them, at a moment of its clock.
+// s.Mu must be held.
 func (s *Server) TokensIn(keys map[string]Value, key string, now time.Time) (all []string) {
 	switch v := keys[key]; {
 	case v.S == "", v.expired(now), isQueue(key), protocol.IsOffer(v.S), strings.HasPrefix(v.S, protocol.GiveBackMark):
@@ -66,7 +69,8 @@ func (s *Server) TokensIn(keys map[string]Value, key string, now time.Time) (all
 	return all
 }
 
-// ReadsUntil returns the millisecond in which a reader of a key ends; 0 if the token is none. s.Mu must be held.
+// ReadsUntil returns the millisecond in which a reader of a key ends; 0 if the token is none. s.Mu
+// must be held.
 func (s *Server) ReadsUntil(key, token string) int64 {
 	readers, _ := s.Get(s.readersKey(key))
 	if at := readers.rank(token); at >= 0 {

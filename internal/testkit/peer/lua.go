@@ -18,8 +18,8 @@ type script struct {
 	code   *lua.FunctionProto
 }
 
-// precompiled has the library's scripts, by their source. To compile them on first use would make a simulation depend on those before it:
-// each new map draws a random number.
+// precompiled has the library's scripts, by their source. To compile them on first use would make a
+// simulation depend on those before it: each new map draws a random number.
 var precompiled = map[string]script{}
 
 func init() {
@@ -130,7 +130,8 @@ func luaDigest(l *lua.LState) int {
 	return 1
 }
 
-// stringByte is string.byte. Without indexes, that of gopher-lua returns all bytes instead of the first.
+// stringByte is string.byte. Without indexes, that of gopher-lua returns all bytes instead of the
+// first.
 func stringByte(l *lua.LState) int {
 	text, at := l.CheckString(1), l.OptInt(2, 1)
 	if at < 0 {
@@ -187,7 +188,8 @@ func (in *interpreter) list(texts []string) *lua.LTable {
 	return t
 }
 
-// fromLua converts a script's result as Redis does: a number loses its fraction, and an array ends at its first nil.
+// fromLua converts a script's result as Redis does: a number loses its fraction, and an array ends
+// at its first nil.
 func fromLua(v lua.LValue) resp.Value {
 	switch v := v.(type) {
 	case lua.LString:

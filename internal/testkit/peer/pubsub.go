@@ -4,16 +4,19 @@ import "github.com/redlock/redlock/internal/resp"
 
 // Session is one client's connection, as far as the server remembers it.
 type Session struct {
-	// Push sends messages that no command asked for, without blocking; if it is nil, the server refuses subscriptions.
+	// Push sends messages that no command asked for, without blocking; if it is nil, the server
+	// refuses subscriptions.
 	Push func([]byte)
 
 	channels map[string]bool
 }
 
-// shardMark begins the name of a shard channel in Subscribers: PUBLISH and SPUBLISH have separate channels.
+// shardMark begins the name of a shard channel in Subscribers: PUBLISH and SPUBLISH have separate
+// channels.
 const shardMark = "shard "
 
-// subscribe does SUBSCRIBE, UNSUBSCRIBE or their sharded twins, which have a reply for each channel. s.Mu must be held.
+// subscribe does SUBSCRIBE, UNSUBSCRIBE or their sharded twins, which have a reply for each
+// channel. s.Mu must be held.
 func (s *Server) subscribe(c *Session, name string, channels []string) resp.Value {
 	if c.Push == nil {
 		return failure("NOPERM this user has no permissions to access one of the channels used as arguments")

@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// stream is a master's replication stream. Only PUBLISH and HSET add to it, outside of scripts. The master has as many replicas as
-// Info["connected_slaves"] says. They acknowledge at every full second, and at once after WAIT.
+// stream is a master's replication stream. Only PUBLISH and HSET add to it, outside of scripts. The
+// master has as many replicas as Info["connected_slaves"] says. They acknowledge at every full
+// second, and at once after WAIT.
 type stream struct {
 	offset, acknowledged int64
 	written              time.Time // when offset last rose
 	fullSyncs, denied    int       // sync_full and sync_partial_err
 }
 
-// Resync lets n replicas ask to continue another master's stream. They are denied, and copy all of this one's data. If they had deserted it,
-// they follow it again.
+// Resync lets n replicas ask to continue another master's stream. They are denied, and copy all of
+// this one's data. If they had deserted it, they follow it again.
 func (s *Server) Resync(n int) {
 	s.Do(func() {
 		s.stream.fullSyncs += n
@@ -24,7 +25,8 @@ func (s *Server) Resync(n int) {
 	})
 }
 
-// CopyData serves a full copy to somebody who asks for nothing else: redis-cli --rdb, or a replica that starts without a snapshot.
+// CopyData serves a full copy to somebody who asks for nothing else: redis-cli --rdb, or a replica
+// that starts without a snapshot.
 func (s *Server) CopyData() { s.Do(func() { s.stream.fullSyncs++ }) }
 
 // ResetStats does CONFIG RESETSTAT.

@@ -10,9 +10,11 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// A call of the lock script carries many requests. This file takes it apart, so that tests can count, refuse and observe each of them.
+// A call of the lock script carries many requests. This file takes it apart, so that tests can
+// count, refuse and observe each of them.
 
-// Requests returns how many keys a command uses, without the node's own key. This is nearly the number of its requests.
+// Requests returns how many keys a command uses, without the node's own key. This is nearly the
+// number of its requests.
 func Requests(args []string) int {
 	if args[0] != "evalsha" {
 		return 1
@@ -20,7 +22,8 @@ func Requests(args []string) int {
 	return max(1, atoi(args[2])-1)
 }
 
-// operations has, for each word of the script, its number of arguments and the name under which it is counted and fails.
+// operations has, for each word of the script, its number of arguments and the name under which it
+// is counted and fails.
 var operations = map[string]operation{
 	protocol.Acquire.String():  {protocol.Acquire, 4, "acquire"},
 	protocol.Adopt.String():    {protocol.Adopt, 4, "adopt"},
@@ -94,7 +97,8 @@ func (s *Server) lock(code script, keys, args []string) resp.Value {
 
 func (r request) isRefused() bool { return r.refusal != "" }
 
-// runUnrefused runs the script without the refused requests, and puts their errors among its answers.
+// runUnrefused runs the script without the refused requests, and puts their errors among its
+// answers.
 func (s *Server) runUnrefused(code script, b batch) resp.Value {
 	rest, reply := b, array(number(0))
 	if rest.requests = slices.DeleteFunc(slices.Clone(b.requests), request.isRefused); len(rest.requests) > 0 {
@@ -112,7 +116,8 @@ func (s *Server) runUnrefused(code script, b batch) resp.Value {
 	return array(answers...)
 }
 
-// longForm returns the time and the answers of a reply to so many requests, also of one that is the time alone.
+// longForm returns the time and the answers of a reply to so many requests, also of one that is the
+// time alone.
 func longForm(reply resp.Value, requests int) []resp.Value {
 	if reply.Kind != resp.Int {
 		return reply.Elems

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock/internal/resp"
 )
 
-// Sentinel is the state of a fake Redis Sentinel. It gives the same answers for every master name. The zero value is dead.
+// Sentinel is the state of a fake Redis Sentinel. It gives the same answers for every master name.
+// The zero value is dead.
 type Sentinel struct {
 	Master   string          // host:port
 	Epoch    int             // of its configuration
@@ -23,8 +24,8 @@ type Sentinel struct {
 	Raw      map[string]string // replaces the replies to these subcommands of SENTINEL
 }
 
-// DialSentinel connects to a Sentinel, which calls state for each command. Its goroutine ends with the connection, or during the delay
-// with ctx.
+// DialSentinel connects to a Sentinel, which calls state for each command. Its goroutine ends with
+// the connection, or during the delay with ctx.
 func DialSentinel(ctx context.Context, state func() Sentinel) (net.Conn, error) {
 	if state().Master == "" {
 		return nil, syscall.ECONNREFUSED

@@ -1,5 +1,6 @@
-// Package peer is a fake Redis server for tests in virtual time and for the simulator. It has the commands that the library uses, runs
-// its Lua scripts in gopher-lua, and has a clock that can be set. The tests in integration/ show that a real server answers alike.
+// Package peer is a fake Redis server for tests in virtual time and for the simulator. It has the
+// commands that the library uses, runs its Lua scripts in gopher-lua, and has a clock that can be
+// set. The tests in integration/ show that a real server answers alike.
 package peer
 
 import (
@@ -18,7 +19,8 @@ type Server struct {
 	Mu sync.Mutex // guards the fields below; Do holds it
 
 	Keys map[string]Value
-	// Fields are those of the hash with the marker and the counters. It is not in Keys, except in a cluster, which has several.
+	// Fields are those of the hash with the marker and the counters. It is not in Keys, except in a
+	// cluster, which has several.
 	Fields  map[string]string
 	state   string            // that hash's key, as it was last used
 	Scripts map[string]script // by digest
@@ -34,10 +36,12 @@ type Server struct {
 	Run      string            // run id, new with every start
 	Promoted string            // master_replid2: new with every promotion, zeros before
 	Info     map[string]string // fields of INFO that replace or extend the usual ones
-	// Counts counts clients' commands, scripts and operations, and the messages that scripts publish.
+	// Counts counts clients' commands, scripts and operations, and the messages that scripts
+	// publish.
 	Counts map[string]int
 
-	// Deserted says that its replicas acknowledge nothing new, but INFO shows no lag: an old master that wakes from a freeze.
+	// Deserted says that its replicas acknowledge nothing new, but INFO shows no lag: an old master
+	// that wakes from a freeze.
 	Deserted bool
 	stream   stream
 
@@ -51,7 +55,8 @@ type Server struct {
 
 	NoScriptTime bool // only clients may call TIME
 
-	// Errs has error replies, by command (also within scripts), script or operation; "queue": for commands on queues.
+	// Errs has error replies, by command (also within scripts), script or operation; "queue": for
+	// commands on queues.
 	Errs map[string]string
 	Raw  map[string]string // raw replies to clients, by command, script or operation
 	// Forbidden is a key that our user may not use: a call with it is refused as a whole.
@@ -61,14 +66,15 @@ type Server struct {
 
 	// These are called after the lock script, in the order of its requests and with Mu held.
 
-	// Voted is called for every vote for a token. It gets the counters of the token's keys, the TTL, and the fence that a grant
-	// answered; 0 if the keys were still ours.
+	// Voted is called for every vote for a token. It gets the counters of the token's keys, the
+	// TTL, and the fence that a grant answered; 0 if the keys were still ours.
 	Voted func(token string, stripes []string, ttl time.Duration, fence uint64)
 	// Released is called for every token that gives a key back.
 	Released func(token string)
 	// Renewed is called for every renewal while the server has no vote.
 	Renewed func(token string, ttl time.Duration)
-	// Asked is called for every acquire and renewal that is not denied, with or without a vote, and for every release that finds no key.
+	// Asked is called for every acquire and renewal that is not denied, with or without a vote, and
+	// for every release that finds no key.
 	Asked func(token string, op protocol.Op)
 }
 
@@ -108,7 +114,8 @@ func (s *Server) Now() time.Time {
 // Step sets the server's clock forward, or back.
 func (s *Server) Step(d time.Duration) { s.Do(func() { s.Clock += d }) }
 
-// Speed makes the server's clock run faster than true time by a share, or slower if rate is negative.
+// Speed makes the server's clock run faster than true time by a share, or slower if rate is
+// negative.
 func (s *Server) Speed(rate float64) {
 	s.Do(func() {
 		s.Clock = time.Until(s.Now())

@@ -1,5 +1,6 @@
-// Package relay forwards connections for tests: to a server that is chosen for each one, or over a distance. It loses no byte and breaks
-// no connection. Faults come from peer.Faulty in virtual time, from redlocktest.Proxy on TCP, and from the simulator's seeded links.
+// Package relay forwards connections for tests: to a server that is chosen for each one, or over a
+// distance. It loses no byte and breaks no connection. Faults come from peer.Faulty in virtual
+// time, from redlocktest.Proxy on TCP, and from the simulator's seeded links.
 package relay
 
 import (
@@ -14,18 +15,21 @@ import (
 // Dialer is the dialer of a go-redis client.
 type Dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Latency returns the time that the next bytes take, in one direction. nil means none. Several goroutines call it.
+// Latency returns the time that the next bytes take, in one direction. nil means none. Several
+// goroutines call it.
 type Latency func() time.Duration
 
 // Fixed returns a latency without jitter.
 func Fixed(oneWay time.Duration) Latency { return func() time.Duration { return oneWay } }
 
-// To returns a function for [Serve] that asks for the TCP address each time, as a client resolves a name.
+// To returns a function for [Serve] that asks for the TCP address each time, as a client resolves a
+// name.
 func To(addr func() string) func() (net.Conn, error) {
 	return func() (net.Conn, error) { return net.DialTimeout("tcp", addr(), 5*time.Second) }
 }
 
-// Serve joins each client of l with a connection from dial. stop closes l and all connections, and waits for their goroutines.
+// Serve joins each client of l with a connection from dial. stop closes l and all connections, and
+// waits for their goroutines.
 func Serve(l net.Listener, dial func() (net.Conn, error), oneWay Latency) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -47,8 +51,9 @@ func Serve(l net.Listener, dial func() (net.Conn, error), oneWay Latency) (stop 
 	}
 }
 
-// Distant adds a latency to the connections of dial, and a round trip to connecting. It works in virtual time. A connection's goroutines
-// end when it is closed and the bytes under way have arrived.
+// Distant adds a latency to the connections of dial, and a round trip to connecting. It works in
+// virtual time. A connection's goroutines end when it is closed and the bytes under way have
+// arrived.
 func Distant(dial Dialer, oneWay Latency) Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		time.Sleep(oneWay() + oneWay())
@@ -93,7 +98,8 @@ func carry(to, from net.Conn, oneWay Latency) {
 		data []byte
 		due  time.Time
 	}
-	// A relay may carry thousands of connections. So the queue holds pointers, and the buffer grows only if it is filled.
+	// A relay may carry thousands of connections. So the queue holds pointers, and the buffer grows
+	// only if it is filled.
 	pieces := make(chan *piece, 4096)
 	go func() { // ends when from is closed; the loop below waits for that
 		defer close(pieces)

@@ -33,7 +33,8 @@ func (u PermitUse) String() string {
 		u.LongestWait.Round(time.Millisecond))
 }
 
-// SharePermits spreads callers over the processes. For d, each of them takes a permit, works, releases it and asks again.
+// SharePermits spreads callers over the processes. For d, each of them takes a permit, works,
+// releases it and asks again.
 func SharePermits(processes []TakePermit, callers int, work, d time.Duration) (use PermitUse) {
 	end := time.Now().Add(d)
 	ctx, cancel := context.WithDeadline(context.Background(), end)

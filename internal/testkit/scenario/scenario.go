@@ -1,5 +1,6 @@
-// Package scenario has what the tests on fake servers (internal/locktest) share with those on real ones (integration): scenarios that
-// run on both, and assertions. A test that needs an exact instant, or a fault that only one kind of server has, is no scenario.
+// Package scenario has what the tests on fake servers (internal/locktest) share with those on real
+// ones (integration): scenarios that run on both, and assertions. A test that needs an exact
+// instant, or a fault that only one kind of server has, is no scenario.
 package scenario
 
 import (
@@ -31,7 +32,8 @@ type Servers interface {
 	Delete(key string, servers ...int)
 	// KeyReleased requires that the key is deleted on all servers. Its expiry does not count.
 	KeyReleased(key string)
-	// Soon requires that cond becomes true: within limit in real time, and before any time passes in virtual time.
+	// Soon requires that cond becomes true: within limit in real time, and before any time passes
+	// in virtual time.
 	Soon(limit time.Duration, what string, cond func() bool)
 	// Within requires that f takes d at most. In real time, it allows for a busy machine.
 	Within(d time.Duration, what string, f func())
@@ -70,8 +72,8 @@ func UnlockWithCanceledContext(t *testing.T, s Servers) {
 	s.Soon(slack, "released", free(s, all))
 }
 
-// UnlockDuringOutage checks that Unlock gives up after a node timeout if no node can be reached, and may be called again. end ends the
-// outage, and checks that the keys go.
+// UnlockDuringOutage checks that Unlock gives up after a node timeout if no node can be reached,
+// and may be called again. end ends the outage, and checks that the keys go.
 func UnlockDuringOutage(t *testing.T, s Servers, p *Pool, begin, end func()) {
 	l := lockOnAll(bg, t, s, p)
 	begin()
@@ -94,7 +96,8 @@ func KeysDeletedOnMajority(t *testing.T, s Servers) {
 	const ttl = 3 * time.Second
 	p := s.Pool(WithTTL(ttl))
 	l := lockOnAll(bg, t, s, p)
-	// Wait until a renewal has reached every server, so that none sets a key again between the deletions.
+	// Wait until a renewal has reached every server, so that none sets a key again between the
+	// deletions.
 	for renewed := p.Stats().Renewed; p.Stats().Renewed == renewed || s.Left("lock:a") < ttl*5/6; time.Sleep(5 * time.Millisecond) {
 		if err := l.Err(); err != nil {
 			RequireLost(t, err, LossSilence)
@@ -138,7 +141,8 @@ func HungMajority(t *testing.T, s Servers) {
 	s.Soon(nodeTimeout+slack, "the healthy nodes are free", free(s, minority))
 }
 
-// CanceledAcquire checks that Lock returns as soon as its ctx is canceled, and undoes the grants that it has.
+// CanceledAcquire checks that Lock returns as soon as its ctx is canceled, and undoes the grants
+// that it has.
 func CanceledAcquire(t *testing.T, s Servers) {
 	p := s.HungPool()
 	ctx, cancel := context.WithCancel(bg)
@@ -150,8 +154,8 @@ func CanceledAcquire(t *testing.T, s Servers) {
 	s.Soon(slack, "the healthy nodes are free at once", free(s, minority))
 }
 
-// OverlappingMultiLocks checks that 50 callers, each of which locks its sets of resources one after the other, exclude each other and all
-// finish. It returns the errors of their calls.
+// OverlappingMultiLocks checks that 50 callers, each of which locks its sets of resources one after
+// the other, exclude each other and all finish. It returns the errors of their calls.
 func OverlappingMultiLocks(t *testing.T, pools []*Pool, sets func(caller int) [][]string) (errs [50]error) {
 	var mu sync.Mutex
 	holders := map[string]int{}

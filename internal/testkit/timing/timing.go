@@ -2,9 +2,10 @@
 //
 //	assert.Less(timing.Sensitive(t), took, time.Second)
 //
-// Under go test a marked failure is an ordinary one. The runner in integration/runner tries a test once more if all its
-// failures were marked. So mark only that something was late, or that a scenario could not be set up in time. Never mark
-// a safety property: two owners, a fence that fell, a lock that is valid after its deadline, a vote that came too early.
+// Under go test a marked failure is an ordinary one. The runner in integration/runner tries a test
+// once more if all its failures were marked. So mark only that something was late, or that a
+// scenario could not be set up in time. Never mark a safety property: two owners, a fence that
+// fell, a lock that is valid after its deadline, a vote that came too early.
 package timing
 
 import (
@@ -19,21 +20,24 @@ import (
 
 // ReportEnv is set by the runner alone, for a test's first try. It names a file.
 //
-// The output of a test does not tell a failure from a log line. So in a first try a marked failure adds the test's name
-// to this file and does not fail the test. Whatever still fails is unmarked, even in a later cleanup.
+// The output of a test does not tell a failure from a log line. So in a first try a marked failure
+// adds the test's name to this file and does not fail the test. Whatever still fails is unmarked,
+// even in a later cleanup.
 const ReportEnv = "REDLOCK_TEST_TIMING_REPORT"
 
 // aborted has the names of the tests that a marked failure has ended, as keys.
 var aborted sync.Map
 
-// Sensitive returns t with its failures marked as a matter of timing. Where the test can go on, prefer assert and Errorf
-// to require and Fatalf: the safety checks that follow then see the slow run, too.
+// Sensitive returns t with its failures marked as a matter of timing. Where the test can go on,
+// prefer assert and Errorf to require and Fatalf: the safety checks that follow then see the slow
+// run, too.
 func Sensitive(t testing.TB) testing.TB { return sensitive{t} }
 
 // slowNode matches the reasons of a node that has not answered in time.
 var slowNode = regexp.MustCompile(`no answer (within|yet)|no connection within`)
 
-// IfSlow is Sensitive if the message of a call that has failed says that nodes were too slow. Otherwise it returns t.
+// IfSlow is Sensitive if the message of a call that has failed says that nodes were too slow.
+// Otherwise it returns t.
 func IfSlow(t testing.TB, message string) testing.TB {
 	if slowNode.MatchString(message) {
 		return Sensitive(t)
@@ -41,8 +45,8 @@ func IfSlow(t testing.TB, message string) testing.TB {
 	return t
 }
 
-// Completed returns whether t and its subtests have run to their end, with no failure other than marked ones. It is for
-// cleanups that check what only such a test leaves in order.
+// Completed returns whether t and its subtests have run to their end, with no failure other than
+// marked ones. It is for cleanups that check what only such a test leaves in order.
 func Completed(t testing.TB) bool {
 	for name := range aborted.Range {
 		if strings.HasPrefix(name.(string)+"/", t.Name()+"/") {

@@ -35,8 +35,9 @@ func bulkArgs(requests []request) (args []string) {
 	return append([]string{"acquires", requests[0].options["ttl"], places}, args...)
 }
 
-// CompareBulk plays a random case for each of so many seeds, as a bulk call and in the long form. Both must have the same replies and
-// effects. c sets the scene, and caller calls the script. It returns how many of the calls needed no more than their shortcut.
+// CompareBulk plays a random case for each of so many seeds, as a bulk call and in the long form.
+// Both must have the same replies and effects. c sets the scene, and caller calls the script. It
+// returns how many of the calls needed no more than their shortcut.
 func CompareBulk(t *testing.T, c, caller *redis.Client, seeds int) (shortcuts int) {
 	for seed := range seeds {
 		steps := randomCase(uint64(seed))
@@ -87,7 +88,8 @@ func randomCase(seed uint64) (steps []string) {
 	return append(steps, strings.Join(requests, "\n+ "))
 }
 
-// sceneOf returns the commands that prepare a key. Mostly it has the token if held is set, and is free otherwise.
+// sceneOf returns the commands that prepare a key. Mostly it has the token if held is set, and is
+// free otherwise.
 func (d dice) sceneOf(key, token string, held bool) (commands []string) {
 	usual, unusual := "", "SET KEY TOKEN PX 30000"
 	if held {

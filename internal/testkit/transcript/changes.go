@@ -13,7 +13,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// newExpiry is by how much a TTL must differ to count as changed, and not just as having run down. Transcripts use multiples of 10 s.
+// newExpiry is by how much a TTL must differ to count as changed, and not just as having run down.
+// Transcripts use multiples of 10 s.
 const newExpiry = 4 * time.Second
 
 const maxShown = 1000 // bytes of a value
@@ -84,7 +85,8 @@ func (s snapshot) since(before snapshot) (changes []string) {
 	return changes
 }
 
-// messages returns what was published since the last call: that arrives before an empty message that is published now.
+// messages returns what was published since the last call: that arrives before an empty message
+// that is published now.
 func (s *Session) messages() (all []string) {
 	if s.sub == nil {
 		return nil

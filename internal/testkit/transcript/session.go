@@ -16,7 +16,8 @@ import (
 
 const stateKey = "redlock:node"
 
-// Session sends requests to one server. It spells out the wire format itself, so that a change in package protocol fails the transcripts.
+// Session sends requests to one server. It spells out the wire format itself, so that a change in
+// package protocol fails the transcripts.
 type Session struct {
 	Caller *redis.Client // calls the scripts; at first the client that also reads the keys
 	Form   Form
@@ -30,7 +31,8 @@ type Session struct {
 
 	began     time.Time
 	unoffered time.Time // when the server was last known to have no offer
-	// stalled says that an offer may have expired, or a request's last second may have passed on its way.
+	// stalled says that an offer may have expired, or a request's last second may have passed on
+	// its way.
 	stalled bool
 }
 
@@ -87,8 +89,9 @@ func (s *Session) command(args []string) {
 	}
 }
 
-// Do makes one call of a script. It returns the reply to each request, and what has changed. In a transcript, "+ " adds a request to the
-// call of the line before. A request is one of these, with the defaults shown:
+// Do makes one call of a script. It returns the reply to each request, and what has changed. In a
+// transcript, "+ " adds a request to the call of the line before. A request is one of these, with
+// the defaults shown:
 //
 //	acquire KEY,KEY... TOKEN ttl=10000 fence=#700 stripes=7,7... place=
 //	adopt, handoff           the same, with from= instead of place=
@@ -97,7 +100,8 @@ func (s *Session) command(args []string) {
 //	peek KEY,KEY...
 //	mark, revoke KEY,KEY... ARGUMENT...
 //
-// The first request also gives the expected marker= of the call, and its last=60 second, counted from now.
+// The first request also gives the expected marker= of the call, and its last=60 second, counted
+// from now.
 func (s *Session) Do(requests ...string) (replies, changes []string) {
 	before := s.snapshot()
 	first := words(requests[0])

@@ -1,4 +1,5 @@
-// Package transcript tests the Lua scripts against text files, on any server. A file has cases, and each begins on an empty server:
+// Package transcript tests the Lua scripts against text files, on any server. A file has cases, and
+// each begins on an empty server:
 //
 //	== a release offers the key to the first waiter
 //	SET a mine PX 10000
@@ -8,11 +9,13 @@
 //	release a mine -> 0 released
 //	    a = T1@ann 0.2s; redlock:queue:a is gone; redlock:turn:@ann hears "@ann  a"
 //
-// A line in capitals is a Redis command that sets the scene. Other lines are requests, see [Session.Do]. The arrow has the reply, and the
-// indented line has every change of a value or an expiry, and every message: without it, the request has written nothing. #700 is short
-// for a fence of 16 digits, and T1 to T9 for times in microseconds.
+// A line in capitals is a Redis command that sets the scene. Other lines are requests, see
+// [Session.Do]. The arrow has the reply, and the indented line has every change of a value or an
+// expiry, and every message: without it, the request has written nothing. #700 is short for a fence
+// of 16 digits, and T1 to T9 for times in microseconds.
 //
-// To add a case, write its commands and requests, run go test ./internal/protocol -rewrite, and read the diff.
+// To add a case, write its commands and requests, run go test ./internal/protocol -rewrite, and
+// read the diff.
 package transcript
 
 import (
@@ -41,7 +44,8 @@ var (
 	seconds  = regexp.MustCompile(`\b[\d.]+s\b`)
 )
 
-// Run checks the transcripts in dir, with a subtest for each file and case. Each case is played in each [Form].
+// Run checks the transcripts in dir, with a subtest for each file and case. Each case is played in
+// each [Form].
 func Run(t *testing.T, dir string, on Server) {
 	eachFile(t, dir, func(t *testing.T, _ string, cases []string) {
 		for _, text := range cases[1:] {
@@ -103,8 +107,9 @@ type played struct {
 	guard     string // the field that the steps do not show
 }
 
-// play makes the steps, and has caller call the scripts. A real server's clock runs on while a busy machine holds the test up. Such a play
-// is discarded unread: only the clock decides that, never a result.
+// play makes the steps, and has caller call the scripts. A real server's clock runs on while a busy
+// machine holds the test up. Such a play is discarded unread: only the clock decides that, never a
+// result.
 func play(t *testing.T, c, caller *redis.Client, steps []string, form Form) played {
 	for range 100 {
 		s := NewSession(t, c)
@@ -137,7 +142,8 @@ func (s *Session) replay(text string) string {
 	return strings.TrimSpace(strings.Join(requests, "\n+ ") + "\n    " + strings.Join(changes, "; "))
 }
 
-// matches compares two steps. Their durations may differ by the time that has passed, so in virtual time they must be equal.
+// matches compares two steps. Their durations may differ by the time that has passed, so in virtual
+// time they must be equal.
 func matches(want, got string, passed time.Duration) bool {
 	if passed > 0 {
 		passed += 2 * time.Millisecond // servers round

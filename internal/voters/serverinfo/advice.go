@@ -8,17 +8,19 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// What an operator should change on a replicated server. Advice must be safe to follow as it stands: min-replicas-to-write stops all writes
-// of a master with too few replicas.
+// What an operator should change on a replicated server. Advice must be safe to follow as it
+// stands: min-replicas-to-write stops all writes of a master with too few replicas.
 
 const (
-	// lagSlack is for how much longer than min-replicas-max-lag a master may accept writes: it counts whole seconds, once a second.
+	// lagSlack is for how much longer than min-replicas-max-lag a master may accept writes: it
+	// counts whole seconds, once a second.
 	lagSlack = 2 * time.Second
 	// MinFailover is the least failover time, F, that a setting of the servers can keep.
 	MinFailover = time.Second + lagSlack
 )
 
-// allClients follows the advice to change WithFailover. A client that simply deploys another value gets ErrSettings.
+// allClients follows the advice to change WithFailover. A client that simply deploys another value
+// gets ErrSettings.
 const allClients = ", which all clients have to change together: see docs/operations.md#changes"
 
 // Advice returns what INFO shows to be missing for safe failovers.

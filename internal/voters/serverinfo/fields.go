@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// fields are the values that Parse needs. INFO has some 200, and a pool's first lock waits for each node's, so they are not put into a map.
+// fields are the values that Parse needs. INFO has some 200, and a pool's first lock waits for each
+// node's, so they are not put into a map.
 type fields struct {
 	runID, replID2, role                  string
 	version, garnetVersion                string

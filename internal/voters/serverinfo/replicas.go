@@ -21,13 +21,15 @@ type Replicas struct {
 	Garbled   bool      // a field that we need is missing or unreadable
 }
 
-// Replica is a row such as "ip=10.0.0.2,port=6379,state=online,offset=4711,lag=0". Valkey adds fields.
+// Replica is a row such as "ip=10.0.0.2,port=6379,state=online,offset=4711,lag=0". Valkey adds
+// fields.
 type Replica struct {
 	Offset int64         // how much of the stream it has acknowledged
 	lag    time.Duration // since the master read that acknowledgement, which may be much older
 }
 
-// ReplicaProbe is a write to a master. A replica that acknowledges more than Offset still followed that master after Began.
+// ReplicaProbe is a write to a master. A replica that acknowledges more than Offset still followed
+// that master after Began.
 type ReplicaProbe struct {
 	Began  clock.Instant
 	Offset int64 // the end of the replication stream, read after Began and before the write
@@ -63,16 +65,19 @@ func parseReplicas(f *fields) Replicas {
 	return r
 }
 
-// parseResyncs takes a count that INFO does not show for 0. But if it shows only the copies, each of them may follow a denial.
+// parseResyncs takes a count that INFO does not show for 0. But if it shows only the copies, each
+// of them may follow a denial.
 func parseResyncs(f *fields, process string) protocol.Resyncs {
 	return protocol.Resyncs{Process: process, Full: max(0, parseCount(f.fullSyncs)), Denied: max(0, parseCount(cmp.Or(f.deniedSyncs, f.fullSyncs)))}
 }
 
-// advised returns the right min-replicas-to-write: all replicas but one, so that a promoted one can reach it, too.
+// advised returns the right min-replicas-to-write: all replicas but one, so that a promoted one can
+// reach it, too.
 func (r Replicas) advised() int64 { return max(1, int64(len(r.Online))-1) }
 
-// Needed returns how many replicas must acknowledge a probe. INFO does not show min-replicas-to-write, so we assume the advised value. But
-// a master that accepts writes has none above its number of good replicas.
+// Needed returns how many replicas must acknowledge a probe. INFO does not show
+// min-replicas-to-write, so we assume the advised value. But a master that accepts writes has none
+// above its number of good replicas.
 func (r Replicas) Needed() int {
 	if r.Good == Unreadable {
 		return int(r.advised())
@@ -80,7 +85,8 @@ func (r Replicas) Needed() int {
 	return int(max(1, min(r.Good, r.advised())))
 }
 
-// Witnesses returns, for each replica that has acknowledged one of the probes, when the last such probe began.
+// Witnesses returns, for each replica that has acknowledged one of the probes, when the last such
+// probe began.
 func (r Replicas) Witnesses(probes []ReplicaProbe) (asked []clock.Instant) {
 	for _, each := range r.Online {
 		for _, probe := range slices.Backward(probes) {
@@ -93,7 +99,8 @@ func (r Replicas) Witnesses(probes []ReplicaProbe) (asked []clock.Instant) {
 	return asked
 }
 
-// Present returns how many replicas copy the data, or were heard within limit. A master lists one that is cut off until repl-timeout.
+// Present returns how many replicas copy the data, or were heard within limit. A master lists one
+// that is cut off until repl-timeout.
 func (r Replicas) Present(limit time.Duration) int64 {
 	n := r.copying
 	for _, each := range r.Online {

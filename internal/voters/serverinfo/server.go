@@ -1,5 +1,5 @@
-// Package serverinfo reads a server's reply to INFO: which run it is in, whether it is a kind of server that may vote, and what an operator
-// should change. It sends nothing and keeps no state.
+// Package serverinfo reads a server's reply to INFO: which run it is in, whether it is a kind of
+// server that may vote, and what an operator should change. It sends nothing and keeps no state.
 package serverinfo
 
 import (
@@ -24,7 +24,8 @@ type Server struct {
 	Replicas   Replicas
 	Resyncs    protocol.Resyncs
 	Clients    int64 // open connections, or Unreadable
-	// Sharded says that it is one of several masters of a cluster. INFO does not tell, so the caller sets it.
+	// Sharded says that it is one of several masters of a cluster. INFO does not tell, so the
+	// caller sets it.
 	Sharded bool
 	major   int // of its Redis version; 0 if INFO does not say
 }
@@ -71,21 +72,24 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	return s
 }
 
-// ParseReplication is Parse for a caller that only looks at the server's role, promotion and replicas.
+// ParseReplication is Parse for a caller that only looks at the server's role, promotion and
+// replicas.
 func ParseReplication(text string) Server { return Parse(text, protocol.Slot{}, true) }
 
 // WithoutGuard ends the message of a check that only the restart guard needs.
 const WithoutGuard = "WithBestEffort or WithRestartGuard(0) skips this check, but then a restart, a failover or an eviction can give a lock two owners"
 
-// Garnet applies under any options: even a release is only safe if its script is atomic. Garnet's --lua-transaction-mode is off by
-// default, and locks only the keys that a call declares, while our scripts derive those of queues and readers.
+// Garnet applies under any options: even a release is only safe if its script is atomic. Garnet's
+// --lua-transaction-mode is off by default, and locks only the keys that a call declares, while our
+// scripts derive those of queues and readers.
 const Garnet = reason.Text("it is Garnet, whose scripts are not atomic, so a lock could get two owners: use Redis or Valkey")
 
 // Miniredis is the fault of a miniredis that a test has not prepared. No wait would end it.
 const Miniredis = reason.Text("it looks like miniredis: use WithBestEffort, or redlocktest.InitMiniredis, also after SetError or Restart")
 
-// SilentReplicas returns an error if the replicas have been silent for so long that one may have been promoted more than F ago. A short lag
-// proves nothing, see failover_replicas.go in package voters.
+// SilentReplicas returns an error if the replicas have been silent for so long that one may have
+// been promoted more than F ago. A short lag proves nothing, see failover_replicas.go in package
+// voters.
 func (s Server) SilentReplicas(failover time.Duration) error {
 	if silence, ok := s.Replicas.silence(); ok && s.Replicas.Required && failover > 0 && silence > failover {
 		return reason.Format("its replicas have been silent for %v: one of them may have been promoted", silence)
@@ -93,8 +97,9 @@ func (s Server) SilentReplicas(failover time.Duration) error {
 	return nil
 }
 
-// KeepRun returns s with the run of its marker, if only the promotion is missing. A master that has had no replica for repl-backlog-ttl (an
-// hour) forgets its last promotion, but the marker does not.
+// KeepRun returns s with the run of its marker, if only the promotion is missing. A master that has
+// had no replica for repl-backlog-ttl (an hour) forgets its last promotion, but the marker does
+// not.
 func (s Server) KeepRun(m protocol.Marker) Server {
 	process, promoted := m.Run().Split()
 	if s.Promoted == NoPromotion && promoted != "" && s.Run == protocol.NewRun(process, NoPromotion) {
@@ -118,11 +123,13 @@ func unfitForSlot(runID string, s Server) error {
 	return nil
 }
 
-// ownServer is what to do about eviction. Simply to set noeviction would stop the writes of a cache that shares the server.
+// ownServer is what to do about eviction. Simply to set noeviction would stop the writes of a cache
+// that shares the server.
 const ownServer = "keep locks on a server with maxmemory-policy noeviction. Set that here, by CONFIG SET or in your provider's settings, " +
 	"only if the server is no cache, for its writes then fail when it is full"
 
-// mayEvict returns what to do with a server that would evict locks when its memory is full; nil if it would not.
+// mayEvict returns what to do with a server that would evict locks when its memory is full; nil if
+// it would not.
 func mayEvict(maxmemory, policy string) error {
 	const orAccept = ". WithEvictionAllowed accepts the risk: an evicted lock can get a second owner"
 	var what string

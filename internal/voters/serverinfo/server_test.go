@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// onRecordedServers runs a test on the INFO of each server in testdata, by role; see capture.sh there.
+// onRecordedServers runs a test on the INFO of each server in testdata, by role; see capture.sh
+// there.
 func onRecordedServers(t *testing.T, test func(t *testing.T, info map[string]string)) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	require.NotEmpty(t, files)
@@ -93,7 +94,8 @@ func TestAdviceIsSafeToFollow(t *testing.T) {
 	})
 }
 
-// One replica may have stayed with an old master, while the acknowledgements of the others only look new.
+// One replica may have stayed with an old master, while the acknowledgements of the others only
+// look new.
 func TestAProbeNeedsAllReplicasButOne(t *testing.T) {
 	for _, row := range []struct {
 		offsets []int

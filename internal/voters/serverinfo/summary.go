@@ -17,7 +17,8 @@ type Summary struct {
 	MaxMemory int64 // bytes that it may use; 0: no limit
 	Uptime    time.Duration
 
-	// evictsBy is the policy by which the server evicts keys when it is full; empty if it does not, or does not say.
+	// evictsBy is the policy by which the server evicts keys when it is full; empty if it does not,
+	// or does not say.
 	evictsBy string
 }
 
@@ -45,8 +46,8 @@ func Summarize(text string) Summary {
 // fullMemory is the share of maxmemory from which on we warn, in percent.
 const fullMemory = 80
 
-// MemoryAdvice returns what to do if the server evicts locks or is nearly full, and otherwise nil. The volatile policies evict locks, too,
-// because each has an expiry.
+// MemoryAdvice returns what to do if the server evicts locks or is nearly full, and otherwise nil.
+// The volatile policies evict locks, too, because each has an expiry.
 func (s Summary) MemoryAdvice() error {
 	switch {
 	case s.evictsBy != "":

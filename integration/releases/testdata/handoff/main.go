@@ -1,5 +1,5 @@
-// Handoff locks its arguments, and prints the fence and a handoff string. With -adopt it takes such a lock, and prints its fence.
-// Either way it runs until its input ends.
+// Handoff locks its arguments, and prints the fence and a handoff string. With -adopt it takes such
+// a lock, and prints its fence. Either way it runs until its input ends.
 package main
 
 import (

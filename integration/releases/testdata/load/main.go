@@ -1,4 +1,5 @@
-// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per second.
+// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per
+// second.
 package main
 
 import (

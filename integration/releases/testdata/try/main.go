@@ -1,4 +1,5 @@
-// Try calls TryLock for each line of its input, and prints "won", "held" or the error. It keeps its locks until the input ends.
+// Try calls TryLock for each line of its input, and prints "won", "held" or the error. It keeps its
+// locks until the input ends.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Package cases has tests that fail in every way. Most would pass in a second try, so a runner that grants one too many ends green.
+// Package cases has tests that fail in every way. Most would pass in a second try, so a runner that
+// grants one too many ends green.
 package cases
 
 import (

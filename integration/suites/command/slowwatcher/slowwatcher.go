@@ -1,7 +1,7 @@
 // Package slowwatcher delays the start of redlock's job watcher in a test binary that imports it.
 //
-// The watcher runs in an init function of internal/cli/run. This one comes first, because Go initializes independent packages in the order
-// of their paths.
+// The watcher runs in an init function of internal/cli/run. This one comes first, because Go
+// initializes independent packages in the order of their paths.
 package slowwatcher
 
 import (

@@ -1,5 +1,6 @@
-// Package fencesql stands in for the real one, by go build -overlay. It has the names that the payment service uses, and no fence: Tx is
-// the transaction of a careful program that trusts its lock, and rolls back once it knows that the lock is lost.
+// Package fencesql stands in for the real one, by go build -overlay. It has the names that the
+// payment service uses, and no fence: Tx is the transaction of a careful program that trusts its
+// lock, and rolls back once it knows that the lock is lost.
 package fencesql
 
 import (
