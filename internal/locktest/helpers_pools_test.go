@@ -95,6 +95,7 @@ func farPool(t *testing.T, ps Peers, way time.Duration) *Pool {
 	for _, s := range all {
 		s.Dialer = relay.Distant(s.Dialer, relay.Fixed(way))
 	}
+	t.Cleanup(func() { time.Sleep(time.Second + 2*way) }) // for the relays to drain
 	return poolOf(t, all)
 }
 
