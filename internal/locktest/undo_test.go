@@ -45,10 +45,16 @@ func TestARequestThatLandsLateIsUndone(t *testing.T) {
 func TestARequestThatLandsAfterItsReleaseIsUndoneWithinASecond(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, impatient)
-		ps.delay(300 * time.Millisecond)
+		ps.delay(600 * time.Millisecond)
+		// The server has the acquire, and loses the release that follows it on that connection.
+		time.AfterFunc(time.Millisecond, ps[0].Vanish)
 		requireNoQuorum(t, p, "a")
+		synctest.Wait()
 		ps.cut()
 		ps.delay(0)
+		time.Sleep(300 * time.Millisecond)
+		require.Equal(t, 2, ps[0].Count("release"), "of the warm-up, and on the new connection")
+		require.Zero(t, leftovers(ps), "the acquire has landed before its release")
 		time.Sleep(100 * time.Millisecond)
 		token := ps[0].Owner("lock:a")
 		require.NotEmpty(t, token)
