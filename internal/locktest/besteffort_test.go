@@ -98,7 +98,8 @@ func TestBestEffortCallsOutlastAnOutage(t *testing.T) {
 		require.NoError(t, unlocked(p.TryLock(timeout(t, lasting(760*time.Millisecond)), "b")))
 		require.NoError(t, unlocked(p.Lock(timeout(t, lasting(10010*time.Millisecond)), "c")))
 
-		over := lasting(neededNodeTimeout + 6*defaultNodeTimeout)
+		// The outage must not end at the same instant as the try.
+		over := lasting(neededNodeTimeout + 6*defaultNodeTimeout + time.Millisecond)
 		requireNoQuorum(t, p, "d") // a try does not wait for ever
 		time.Sleep(over)
 	})
