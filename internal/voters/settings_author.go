@@ -76,8 +76,10 @@ func (cfg *config) authorOf(stored protocol.State, s serverinfo.Server, since cl
 	author := markerAuthor{settingsText: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(),
 		replica: s.NotMaster, fit: s.Fault == nil, since: since}
 	// A marker that shuts best-effort clients out for good shows a guard, whatever the server's
-	// field for that says.
-	if author.guard = stored.Guard; !m.AdmitsUnguarded() && !stored.IsTentative() {
+	// field for that says. But the marker is read before the guard, and a best-effort client may
+	// have removed a tentative nonce in between.
+	justRemoved := m.IsNew() && stored.Guard == protocol.GuardOff
+	if author.guard = stored.Guard; !m.AdmitsUnguarded() && !stored.IsTentative() && !justRemoved {
 		author.guard = protocol.GuardOn
 	}
 	terms, known := protocol.Agreement{}, false

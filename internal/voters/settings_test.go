@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 	"github.com/stretchr/testify/require"
 )
 
@@ -35,6 +36,20 @@ func TestWhatMayBeWrittenBesideOtherMarkers(t *testing.T) {
 		time.Sleep(row.after)
 		require.Equal(t, row.want, sc.permission(0).action)
 	})
+}
+
+// An inspection reads the marker first, and a best-effort client may run before its next command.
+func TestANonceThatABestEffortClientHasJustRemovedShowsNoGuard(t *testing.T) {
+	cfg := tableOf(waiting, waiting, waiting).cfg
+	nonce := cfg.agreement.Nonce(protocol.Run(""), "")
+	for read, want := range map[protocol.GuardUse]protocol.GuardUse{
+		protocol.GuardOff:       protocol.GuardOff,
+		protocol.GuardTentative: protocol.GuardTentative,
+		protocol.GuardUnknown:   protocol.GuardOn,
+	} {
+		author := cfg.authorOf(protocol.State{Marker: nonce, Guard: read}, serverinfo.Server{}, 0)
+		require.Equal(t, want, author.guard, "after reading %q", read)
+	}
 }
 
 func TestAQuarantineOutlastsTheMarkerThatCausedIt(t *testing.T) {
