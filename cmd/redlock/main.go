@@ -7,6 +7,8 @@
 //
 //	go install github.com/redlock/redlock/cmd/redlock@latest
 //
+// Without Go, [download] a binary.
+//
 // # Examples
 //
 // Name the nodes, and run a job under the lock "nightly-report". Redlock waits for the lock, renews
@@ -37,6 +39,7 @@
 // "redlock COMMAND --help" is the reference for flags, defaults and exit codes. The [manual]
 // explains each task, and the [recipes] have examples for cron, Kubernetes, systemd and Terraform.
 //
+// [download]: https://github.com/redlock/redlock/blob/main/docs/command.md#install
 // [manual]: https://github.com/redlock/redlock/blob/main/docs/command.md
 // [recipes]: https://github.com/redlock/redlock/blob/main/docs/recipes.md
 package main
