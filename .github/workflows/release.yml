@@ -2,7 +2,7 @@ name: Release
 
 on:
   push:
-    tags: ["v*"] # not those of otel
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"] # not those of otel, nor release candidates
 
 permissions: {}
 

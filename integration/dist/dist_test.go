@@ -39,7 +39,7 @@ func TestWindowsGetsAZipWithOneDirectory(t *testing.T) {
 	require.Equal(t, "MZ", string(binary))
 }
 
-// packagesOf makes a module with the named files, and returns its packages in the given directories.
+// packagesOf makes a module with the named files, and returns its packages in dirs.
 func packagesOf(t *testing.T, names []string, dirs ...string) []goPackage {
 	module := &goModule{Path: "example.com/m", Dir: t.TempDir()}
 	tree := fstest.MapFS{}

@@ -37,7 +37,9 @@ func (p platform) linked() ([]goPackage, error) {
 			return nil, err
 		}
 		if pkg.Module == nil {
-			pkg.Module = &goModule{Path: "go", Dir: pkg.Root}
+			// Package managers move GOROOT's own licence away. This copy has the same text.
+			pkg.Dir = filepath.Join(pkg.Root, "src", "vendor", "golang.org", "x", "net")
+			pkg.Module = &goModule{Path: "go", Dir: pkg.Dir}
 		}
 		if !pkg.Module.Main {
 			packages = append(packages, pkg)
