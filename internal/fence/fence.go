@@ -130,14 +130,26 @@ func isFromTheFuture(f, nodes uint64) bool {
 	return TooFar(f, nodes) && TooFar(f, uint64(max(0, time.Now().UnixMicro())))
 }
 
-// Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is
-// wrong does not move it. 0 if unknown.
+// Micros returns the median of the nodes' known clocks in microseconds since 1970, or the earlier
+// of two medians. It returns 0 while fewer than a majority of the clocks are known.
 func (p *Proposer) Micros(mono clock.Mono) uint64 {
+	earlier, _ := p.medians(mono)
+	return uint64(earlier)
+}
+
+// medians returns the two middle clocks if a node is unknown and the others are an even number.
+// Otherwise it returns the result of Micros twice.
+func (p *Proposer) medians(mono clock.Mono) (earlier, later int64) {
 	known := p.AppendKnown(make([]int64, 0, 16))
 	if len(known) < len(p.Clocks)/2+1 {
-		return 0
+		return 0, 0
 	}
-	return uint64(max(1, known[(len(known)-1)/2]+mono.SinceEpoch().Microseconds()))
+	at := func(i int) int64 { return max(1, known[i]+mono.SinceEpoch().Microseconds()) }
+	earlier = at((len(known) - 1) / 2)
+	if len(known) == len(p.Clocks) {
+		return earlier, earlier
+	}
+	return earlier, at(len(known) / 2)
 }
 
 // AppendKnown fills an empty slice with the Micros of the clocks that are known, in ascending
@@ -153,11 +165,19 @@ func (p *Proposer) AppendKnown(known []int64) []int64 {
 }
 
 // Time returns the nodes' time, or ours while too few of their clocks are known.
+//
+// Pools judge the age of each other's owner tokens by this time, so they have to agree on it. A new
+// pool may know only two clocks of three, of which one may be wrong. Then our own clock decides
+// between the two.
 func (p *Proposer) Time(mono clock.Mono) time.Time {
-	if now := p.Micros(mono); now > 0 {
-		return time.UnixMicro(int64(now))
+	switch earlier, later := p.medians(mono); earlier {
+	case 0:
+		return time.Now()
+	case later:
+		return time.UnixMicro(earlier)
+	default:
+		return time.UnixMicro(min(max(earlier, time.Now().UnixMicro()), later))
 	}
-	return time.Now()
 }
 
 // Saw notes a fence that a node answered.
