@@ -224,7 +224,10 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	if err := l.Err(); err != nil || f <= a.Fence() {
 		return err
 	}
-	now, most := p.nodes.Fences.Time(p.clock.Mono()), cmp.Or(p.voters.Guard, longest)/2
+	now, most := time.Now(), cmp.Or(p.voters.Guard, longest)/2
+	if micros := p.nodes.Fences.Micros(p.clock.Mono()); micros > 0 {
+		now = time.UnixMicro(int64(micros))
+	}
 	if f > uint64(now.Add(most).UnixMicro()) {
 		ahead := time.UnixMicro(int64(min(f, fence.Max))).Sub(now).Round(time.Millisecond)
 		return usageError("ReserveFence(%d): that is %v ahead of the nodes' clocks, at most %v; give the Fence of another lock, "+

@@ -137,19 +137,14 @@ func (p *Proposer) Micros(mono clock.Mono) uint64 {
 	return uint64(earlier)
 }
 
-// medians returns the two middle clocks if a node is unknown and the others are an even number.
-// Otherwise it returns the result of Micros twice.
+// medians returns the two middle ones of the known clocks, which are the same for an odd number.
 func (p *Proposer) medians(mono clock.Mono) (earlier, later int64) {
 	known := p.AppendKnown(make([]int64, 0, 16))
 	if len(known) < len(p.Clocks)/2+1 {
 		return 0, 0
 	}
 	at := func(i int) int64 { return max(1, known[i]+mono.SinceEpoch().Microseconds()) }
-	earlier = at((len(known) - 1) / 2)
-	if len(known) == len(p.Clocks) {
-		return earlier, earlier
-	}
-	return earlier, at(len(known) / 2)
+	return at((len(known) - 1) / 2), at(len(known) / 2)
 }
 
 // AppendKnown fills an empty slice with the Micros of the clocks that are known, in ascending
@@ -168,7 +163,7 @@ func (p *Proposer) AppendKnown(known []int64) []int64 {
 //
 // Pools judge the age of each other's owner tokens by this time, so they have to agree on it. A new
 // pool may know only two clocks of three, of which one may be wrong. Then our own clock decides
-// between the two.
+// between the two. A limit on fences has to use Micros instead, from which fences are made.
 func (p *Proposer) Time(mono clock.Mono) time.Time {
 	switch earlier, later := p.medians(mono); earlier {
 	case 0:

@@ -20,6 +20,11 @@ func FuzzTextSortsAsNumbers(f *testing.F) {
 
 // What another client computes must be the same for ever: the counters live longer than this
 // program.
+func TestStripesAreFixed(t *testing.T) {
+	require.Equal(t, []string{"800"}, StripesOf([]string{"account:42"}))
+	require.Equal(t, []string{"453"}, StripesOf([]string{""}))
+}
+
 type fixedClock int64
 
 func (c fixedClock) Micros() int64 { return int64(c) }
@@ -36,15 +41,10 @@ func TestOurClockOnlyDecidesBetweenTwoOfTheNodes(t *testing.T) {
 			"one of two is ahead":  {[]Clock{ours + second, ours, fixedClock(unknown)}, ours},
 			"ours is ahead":        {[]Clock{ours - 2*second, ours - second, fixedClock(unknown)}, ours - second},
 			"ours is behind":       {[]Clock{ours + 2*second, ours + second, fixedClock(unknown)}, ours + second},
-			"all are known":        {[]Clock{ours - 2*second, ours - second, ours, ours}, ours - second},
+			"three are known":      {[]Clock{ours - 2*second, ours - second, ours}, ours - second},
 		} {
 			p := Proposer{Clocks: c.clocks}
 			require.Equal(t, int64(c.want), p.Time(0).UnixMicro(), name)
 		}
 	})
-}
-
-func TestStripesAreFixed(t *testing.T) {
-	require.Equal(t, []string{"800"}, StripesOf([]string{"account:42"}))
-	require.Equal(t, []string{"453"}, StripesOf([]string{""}))
 }

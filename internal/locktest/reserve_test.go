@@ -55,6 +55,16 @@ func TestReserveFenceRefusesAFenceFarAheadOfTheClocks(t *testing.T) {
 	})
 }
 
+// After a loss of data, fences may begin again at the earlier clock.
+func TestReserveFenceIsLimitedByTheEarlierOfTwoClocks(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps[:1].step(-1500 * time.Millisecond)
+		ps[2:].refuse()
+		l := mustLock(t, testPool(t, ps))
+		require.ErrorContains(t, l.ReserveFence(bg, l.Fence()+16*fencesPerSecond), "16s ahead")
+	})
+}
+
 func TestReserveFenceDoesNotProlongALease(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		l := mustLock(t, warmPool(t, ps), WithLease(10*time.Second))
