@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -28,12 +29,14 @@ type claim struct {
 	theirs map[string]bool
 	// abandoned are those on which it has met what its pool has given up, and what that was.
 	abandoned map[string]string
+	offered   map[string]time.Duration // when it first met an offer to its own pool
 }
 
 // claims notes that a call begins. Call over once it has failed or unlocked.
 func (k *checker) claims(p *pool, what call) (c *claim, over func()) {
 	c = &claim{call: what, pool: p, began: k.w.now(), wanted: what.names,
-		ours: map[string]bool{}, theirs: map[string]bool{}, abandoned: map[string]string{}}
+		ours: map[string]bool{}, theirs: map[string]bool{}, abandoned: map[string]string{},
+		offered: map[string]time.Duration{}}
 	if what.permits > 0 {
 		c.wanted = nil
 		for i := range what.permits {
@@ -102,6 +105,7 @@ func (k *checker) sortOut(c *claim, n *node, resource string, o occupants) {
 		c.theirs[resource] = true
 	default:
 		c.abandoned[resource] = string(o.offeredTo)
+		c.offered[resource] = cmp.Or(c.offered[resource], k.w.now())
 	}
 }
 
@@ -135,19 +139,26 @@ func (k *checker) truthful(c *claim, err error) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !c.wasBlocked() || c.namesItself(refusal.Holder) {
+	if !c.wasBlocked(k.w.now()) || c.namesItself(refusal.Holder) {
 		k.violate(ruleFalse, "%s asked by %s at %v, and its pool had given up %q: %v", c.pool.label, c.method, c.began, c.abandoned, err)
 	}
 }
 
 // wasBlocked returns whether somebody else was in the way of one of the call's resources, or of all
 // its permits.
-func (c *claim) wasBlocked() bool {
+func (c *claim) wasBlocked(now time.Duration) bool {
 	isTaken := func(r string) bool { return c.ours[r] || c.theirs[r] }
 	if c.permits > 0 {
-		return !slices.ContainsFunc(c.wanted, func(r string) bool { return !isTaken(r) })
+		return !slices.ContainsFunc(c.wanted, func(r string) bool { return !isTaken(r) && !c.justMissed(r, now) })
 	}
 	return slices.ContainsFunc(c.wanted, isTaken)
+}
+
+// justMissed returns whether a permit was offered only at the very end of a wait. A call asks for
+// one permit at a time, so it may have lost the race for another one meanwhile.
+func (c *claim) justMissed(r string, now time.Duration) bool {
+	at, ok := c.offered[r]
+	return ok && c.method != byTry && at-c.began > protocol.OfferLasts && now-at < protocol.OfferLasts
 }
 
 // namesItself returns whether the holder can only be an attempt that the call's own pool has given

@@ -1,0 +1,27 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// A rival has one permit of two, and the other is offered to the call's own pool.
+func TestOnlyAnOfferAtTheEndOfAWaitExcusesAFreePermit(t *testing.T) {
+	const end, late = time.Second, 900 * time.Millisecond
+	for name, c := range map[string]struct {
+		method         method
+		began, offered time.Duration
+		excused        bool
+	}{
+		"at the end of a wait":      {byLock, 0, late, true},
+		"in the middle of a wait":   {byLock, 0, end / 2, false},
+		"when a short wait begins":  {byLock, late, late, false},
+		"a call that does not wait": {byTry, 0, late, false},
+	} {
+		refused := claim{call: call{method: c.method, permits: 2}, began: c.began, wanted: []string{"taken", "free"},
+			theirs: map[string]bool{"taken": true}, offered: map[string]time.Duration{"free": c.offered}}
+		assert.Equal(t, c.excused, refused.wasBlocked(end), name)
+	}
+}
