@@ -69,8 +69,8 @@
 // can tell it from a holder's or a waiter's. The key has to go in time, like every leftover. A
 // pool's own key justifies ErrHeld only if it is one of those that are allowed to stay: after a
 // replay, for example, or on a server whose clock was set back. Of several readers, an error may
-// name any. A call that has waited for a semaphore may miss a permit that was first offered to its
-// pool in the last 200 ms.
+// name any. A call that has waited for a semaphore, and has met a rival, may miss a permit that was
+// first offered to its pool in the last 200 ms.
 //
 // No minority dies at the end if the quorum is above a majority, or if the schedule has a server to
 // replace another. Nor does one in a cluster, which may stop as a whole. No scenario begins a

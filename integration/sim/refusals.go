@@ -148,8 +148,8 @@ func (k *checker) truthful(c *claim, err error) {
 // its permits.
 func (c *claim) wasBlocked(now time.Duration) bool {
 	isTaken := func(r string) bool { return c.ours[r] || c.theirs[r] }
-	if c.permits > 0 {
-		return !slices.ContainsFunc(c.wanted, func(r string) bool { return !isTaken(r) && !c.justMissed(r, now) })
+	if c.permits > 0 && slices.ContainsFunc(c.wanted, func(r string) bool { return !isTaken(r) && !c.justMissed(r, now) }) {
+		return false
 	}
 	return slices.ContainsFunc(c.wanted, isTaken)
 }

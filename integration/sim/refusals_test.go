@@ -23,5 +23,8 @@ func TestOnlyAnOfferAtTheEndOfAWaitExcusesAFreePermit(t *testing.T) {
 		refused := claim{call: call{method: c.method, permits: 2}, began: c.began, wanted: []string{"taken", "free"},
 			theirs: map[string]bool{"taken": true}, offered: map[string]time.Duration{"free": c.offered}}
 		assert.Equal(t, c.excused, refused.wasBlocked(end), name)
+
+		refused.theirs, refused.offered["taken"] = nil, c.offered
+		assert.False(t, refused.wasBlocked(end), "%s, without a rival", name)
 	}
 }
