@@ -58,11 +58,14 @@ func innermostPackage(stack []uintptr) (pkg string, ok bool) {
 	return pkg, ok
 }
 
-// mayBelongToALock leaves out the test, the fake servers, and the buffers that a pool has for each
-// node.
+// isLibrary leaves out the test and the fake servers.
+func isLibrary(pkg string) bool {
+	return !slices.Contains([]string{"/internal/locktest", "/internal/testkit/fakepool", "/internal/testkit/peer", "/internal/resp"}, pkg)
+}
+
+// mayBelongToALock also leaves out the buffers that a pool has for each node.
 func mayBelongToALock(pkg string) bool {
-	return !slices.Contains([]string{"/internal/locktest", "/internal/testkit/fakepool", "/internal/testkit/peer", "/internal/resp",
-		"/internal/node", "/internal/node/dial", "/internal/node/wire", "/internal/voters"}, pkg)
+	return isLibrary(pkg) && !slices.Contains([]string{"/internal/node", "/internal/node/dial", "/internal/node/wire", "/internal/voters"}, pkg)
 }
 
 // lineLog notes how many lines were written in each second, and the longest.
