@@ -51,7 +51,7 @@ var lateMutants = []mutant{
 		one("internal/node/dial/race.go", " || r.patient.trace.IsWaiting()", ""),
 		check{locktest, "TestALockOutlastsAPartitionThatDropsPackets", "was not repeated"}},
 	{"dial: a slow handshake is abandoned",
-		one("internal/node/dial/connect.go", "(t.ctx, d.opts.DialTimeout, overtime", "(t.ctx, d.cfg.Timeout, overtime"),
+		one("internal/node/dial/connect.go", "withDialTimeout(t.ctx, d.opts.DialTimeout)", "withDialTimeout(t.ctx, d.cfg.Timeout)"),
 		check{locktest, "TestAFleetLetsAStalledServerRecover", "a storm"}},
 	{"dial: the pauses do not grow",
 		one("internal/node/dial/backoff.go", "if !r.Free {", "if false {"),

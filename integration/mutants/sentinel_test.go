@@ -2,7 +2,7 @@ package mutants
 
 var (
 	onlyNamesLookedUp = one("internal/node/lookup.go", "if l.isDue(now) &&", "if l.isDue(now) && l.identity.name[0] > '9' &&")
-	nearestSentinel   = one("internal/sentinel/sentinel.go", "time.After(g.DialTimeout/2)", "time.After(50*time.Millisecond)")
+	nearestSentinel   = one("internal/sentinel/sentinel.go", "Add(g.DialTimeout/2)", "Add(50*time.Millisecond)")
 )
 
 var sentinelMutants = []mutant{

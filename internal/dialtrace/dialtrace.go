@@ -1,4 +1,5 @@
-// Package dialtrace shows how far a dialer has got, to tell a lost SYN from a slow handshake.
+// Package dialtrace shows how far a dialer has got, to tell a lost SYN from a slow handshake, and
+// to keep DNS out of the dial timeout.
 //
 // It relies on the hooks that net.Dialer finds in a ctx, and so sees through tls.Dialer and any
 // wrapper that passes its ctx on. Of other dialers it sees nothing, and they are never stuck.
@@ -21,16 +22,19 @@ type Trace struct {
 
 	resolved, connected atomic.Bool
 
-	mu      sync.Mutex  // guards the fields below
-	pending int         // DNS queries and TCP connects
-	open    int         // connections
-	stuck   *time.Timer // nil unless IsWaiting
+	mu       sync.Mutex // guards the fields below
+	lookups  int        // under way, like the TCP connects
+	connects int
+	open     int         // connections
+	stuck    *time.Timer // nil unless IsWaiting
+	timeout  *Timeout    // of the dialer's ctx; may be nil
 }
 
 type traceKey struct{}
 
 // Attach returns the ctx for the dialer.
 func (t *Trace) Attach(ctx context.Context) context.Context {
+	t.update(func() { t.timeout = TimeoutOf(ctx) })
 	return t.withHooks(context.WithValue(ctx, traceKey{}, t), t.OnConnect)
 }
 
@@ -61,11 +65,11 @@ func Detour(ctx context.Context) (_ context.Context, end func()) {
 
 func (t *Trace) withHooks(ctx context.Context, onConnect func()) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		DNSStart: func(httptrace.DNSStartInfo) { t.update(func() { t.pending++ }) },
-		DNSDone:  func(httptrace.DNSDoneInfo) { t.update(func() { t.pending-- }) },
+		DNSStart: func(httptrace.DNSStartInfo) { t.update(func() { t.lookups++ }) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { t.update(func() { t.lookups-- }) },
 		ConnectStart: func(_, _ string) {
 			t.resolved.Store(true)
-			t.update(func() { t.pending++ })
+			t.update(func() { t.connects++ })
 		},
 		ConnectDone: func(_, _ string, err error) {
 			if err == nil {
@@ -73,23 +77,34 @@ func (t *Trace) withHooks(ctx context.Context, onConnect func()) context.Context
 				t.update(func() { t.open++ })
 				onConnect()
 			}
-			t.update(func() { t.pending-- })
+			t.update(func() { t.connects-- })
 		},
 	})
 }
 
-// update changes the counts under t.mu, and starts or stops the timer for OnStuck.
+// update changes the counts under t.mu, and starts or stops the timeout and the timer for OnStuck.
 func (t *Trace) update(change func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	wasPausing := t.isPausingLocked()
 	change()
-	switch waiting := t.pending > 0 && t.open == 0; {
+	switch pausing := t.isPausingLocked(); {
+	case pausing && !wasPausing:
+		t.timeout.addWaiting(1)
+	case !pausing && wasPausing:
+		t.timeout.addWaiting(-1)
+	}
+	switch waiting := t.lookups+t.connects > 0 && t.open == 0; {
 	case waiting && t.stuck == nil:
 		t.stuck = time.AfterFunc(t.Patience, t.OnStuck)
 	case !waiting && t.stuck != nil:
 		t.stuck.Stop()
 		t.stuck = nil
 	}
+}
+
+func (t *Trace) isPausingLocked() bool {
+	return t.timeout != nil && t.lookups > 0 && t.connects+t.open == 0
 }
 
 // unhooked hides the hooks of a ctx, which httptrace would otherwise call along with new ones.

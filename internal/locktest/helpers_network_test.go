@@ -150,10 +150,13 @@ const (
 // uplink is the way from a pool to its servers.
 type uplink struct {
 	fault    atomic.Int32
+	lookup   atomic.Int64 // how long DNS takes; 0 if dials do not ask it
 	accepted atomic.Int32 // TCP connections, each of which would cost a TLS handshake
 }
 
 func (w *uplink) set(f netFault) { w.fault.Store(int32(f)) }
+
+func (w *uplink) setLookup(d time.Duration) { w.lookup.Store(int64(d)) }
 
 func (w *uplink) setFor(f netFault, d time.Duration) {
 	w.set(f)
@@ -162,6 +165,11 @@ func (w *uplink) setFor(f netFault, d time.Duration) {
 
 func (w *uplink) to(dial target) target {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if takes := time.Duration(w.lookup.Load()); takes > 0 {
+			if err := peer.Resolve(ctx, takes); err != nil {
+				return nil, err
+			}
+		}
 		fault := netFault(w.fault.Load())
 		switch fault {
 		case dropsPackets:

@@ -58,26 +58,45 @@ func keepsUp(began time.Time) bool {
 
 // WithTimeout is context.WithTimeout with overtime. So the context has no deadline of its own.
 func WithTimeout(parent context.Context, d time.Duration, turns Turns) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(parent)
-	due := time.Now().Add(d)
-	timer := time.AfterFunc(d, func() {
-		if late := time.Since(due); late > onTime {
-			// The whole process has stood still, and may not have asked yet.
-			select {
-			case <-time.After(min(late, d)):
-			case <-ctx.Done():
-			}
+	t, due := newTimeout(parent), time.Now().Add(d)
+	timer := time.AfterFunc(d, func() { t.expire(due, d, turns) })
+	return t, func() { timer.Stop(); t.cancel(nil) }
+}
+
+// After is WithTimeout for a time that is kept by limit, a child of parent with a timeout of d.
+func After(parent, limit context.Context, d time.Duration, turns Turns) (context.Context, context.CancelFunc) {
+	t := newTimeout(parent)
+	stop := context.AfterFunc(limit, func() {
+		if due, _ := limit.Deadline(); limit.Err() == context.DeadlineExceeded {
+			t.expire(due, d, turns)
 		}
-		Await(turns, func() bool { return ctx.Err() != nil })
-		cancel(context.DeadlineExceeded)
 	})
-	return timeout{ctx, parent}, func() { timer.Stop(); cancel(nil) }
+	return t, func() { stop(); t.cancel(nil) }
 }
 
 // timeout is a context whose error tells a timeout from a cancellation.
 type timeout struct {
 	context.Context
 	parent context.Context
+	cancel context.CancelCauseFunc
+}
+
+func newTimeout(parent context.Context) timeout {
+	ctx, cancel := context.WithCancelCause(parent)
+	return timeout{ctx, parent, cancel}
+}
+
+// expire ends t after its overtime. Its timeout of d was over at due.
+func (t timeout) expire(due time.Time, d time.Duration, turns Turns) {
+	if late := time.Since(due); late > onTime {
+		// The whole process has stood still, and may not have asked yet.
+		select {
+		case <-time.After(min(late, d)):
+		case <-t.Done():
+		}
+	}
+	Await(turns, func() bool { return t.Err() != nil })
+	t.cancel(context.DeadlineExceeded)
 }
 
 // Value hides the embedded context, so that derived ones take their error from Err.

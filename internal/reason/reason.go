@@ -47,6 +47,8 @@ const (
 	Unexpected = Text("sent an unexpected reply")
 	// Closed is the reason of a request that came after the pool was closed.
 	Closed = Text("the pool is closed")
+	// SlowDNS is the reason of a dial that has spent its time on resolving a name.
+	SlowDNS = Text("the DNS lookup takes too long; check this host's name servers")
 )
 
 // Timeout is the reason of a node that did not answer in time.

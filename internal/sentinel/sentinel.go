@@ -69,8 +69,11 @@ func MasterName(o *redis.Options) (name string, ok bool) {
 type group struct{ redis.FailoverOptions }
 
 func (g *group) dialMaster(ctx context.Context, open *Connections) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, g.DialTimeout)
-	defer cancel()
+	if dialtrace.TimeoutOf(ctx) == nil { // a pool keeps the dial timeout itself
+		limited, cancel := context.WithTimeout(ctx, g.DialTimeout)
+		defer cancel()
+		ctx = limited
+	}
 	p, decided := g.poll(ctx)
 	if !decided {
 		return nil, g.failure(p)
@@ -112,12 +115,17 @@ func (g *group) poll(ctx context.Context) (p poll, decided bool) {
 		})
 	}
 
-	patience, late := time.After(g.DialTimeout/2), false
-	for pending := len(p); pending > 0 && p.majority() == "" && !(late && p.answered()); {
+	due, late := time.Now().Add(g.DialTimeout/2), false
+	var patience <-chan time.Time
+	for pending := len(p); pending > 0 && p.majority() == "" && !late; {
 		select {
 		case a := <-answers:
 			p[a.sentinel] = a.view
 			pending--
+			// Slow DNS has held up all Sentinels alike, and must not let the first one decide.
+			if patience == nil && p.answered() {
+				patience = time.After(time.Until(due) + dialtrace.TimeoutOf(ctx).DNSTime())
+			}
 		case <-patience:
 			late = true
 		}
@@ -131,7 +139,9 @@ func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 		if recover() != nil { // a parser fed with nonsense
 			err = reason.Unexpected
 		}
-		if err != nil && ctx.Err() != nil {
+		if lookup := new(net.DNSError); errors.As(err, &lookup) && lookup.Timeout() {
+			err = reason.SlowDNS
+		} else if err != nil && ctx.Err() != nil {
 			err = ctx.Err() // a closed connection is but its effect
 		}
 	}()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -106,6 +107,25 @@ func TestADialReachesTheMasterThatMostSentinelsName(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlowDNSDoesNotLetTheNearestSentinelDecide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, dialled := watchedBy(stale(ms), current(61*ms), current(61*ms))
+		dial := o.Dialer
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if err := peer.Resolve(ctx, 6*time.Second); err != nil {
+				return nil, err
+			}
+			return dial(ctx, network, addr)
+		}
+		ctx, cancel := dialtrace.WithTimeout(t.Context(), defaultDialTimeout)
+		defer cancel()
+		trace := dialtrace.Trace{Patience: time.Hour, OnConnect: func() {}}
+		_, err := Options(o).Dialer(trace.Attach(ctx), "", "")
+		require.NoError(t, err)
+		require.Equal(t, "new:6379", *dialled, "a stale Sentinel has decided alone")
+	})
 }
 
 func TestSentinelsThatAreCutOffLeadNowhere(t *testing.T) {

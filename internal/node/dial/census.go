@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
@@ -30,7 +31,8 @@ type censusTransport struct {
 	hung      hungCalls
 	plainPort plainPortWatch
 	dials     atomic.Uint64 // that may have reached a server
-	slowness  atomic.Int64  // how long credentials took last
+	lastDial  atomic.Pointer[dialtrace.Timeout]
+	slowness  atomic.Int64 // how long credentials took last
 }
 
 // Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall
@@ -103,15 +105,16 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 		return censusAnswer{}, err
 	}
 	defer pass.close()
-	ctx, cancel := overtime.WithTimeout(ctx, pass.opts.DialTimeout, overtime.ForConnection)
+	ctx, limited, cancel := withDialTimeout(ctx, pass.opts.DialTimeout)
 	defer cancel()
-	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return t.dialAndAsk(ctx, pass.opts, cmds) })
+	t.lastDial.Store(limited)
+	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return t.dialAndAsk(ctx, limited, pass.opts, cmds) })
 	switch {
 	case err == nil:
 		t.hung.succeeded()
 		return got, nil
 	case ctx.Err() != nil, wire.IsTimeout(err):
-		return got, noConnection(pass.opts.DialTimeout)
+		return got, whyTimedOut(err, pass.opts.DialTimeout)
 	}
 	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
 }
@@ -156,12 +159,10 @@ type censusAnswer struct {
 }
 
 // dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses
-// stays with the command.
-func (t *censusTransport) dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
+// stays with the command. limited is for the dialer.
+func (t *censusTransport) dialAndAsk(ctx, limited context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
 	defer wire.Recover(&err)
 	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, opts.DialTimeout)
-	defer cancel()
 	conn, err := t.dial(limited, opts)
 	if err != nil {
 		return censusAnswer{}, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
@@ -23,10 +24,13 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 	if err != nil {
 		return Result{Err: err, Began: began, Free: !asked}
 	}
-	ctx, cancel := overtime.WithTimeout(t.ctx, d.opts.DialTimeout, overtime.ForConnection)
+	ctx, limited, cancel := withDialTimeout(t.ctx, d.opts.DialTimeout)
 	defer cancel()
+	if t.isPatient() {
+		a.timeout.Store(limited)
+	}
 	made, err := callOrAbandon(ctx, &d.hung, d.cfg.Timeout, func() (Result, error) {
-		r := d.dialAndCheck(ctx, a, t, pass.opts)
+		r := d.dialAndCheck(ctx, limited, a, t, pass.opts)
 		return r, r.Err
 	})
 	if err != nil {
@@ -38,6 +42,14 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 	made.Prompt = d.cfg.Clock.Mono() < t.promptUntil.Load()
 	made.Location = d.witnessed(t.ctx, a.purpose, at, made)
 	return made
+}
+
+// withDialTimeout returns two contexts that end after d, not counting DNS. ctx has overtime. limited
+// has a deadline instead, which a dialer gets from go-redis too: it may have no other limit.
+func withDialTimeout(parent context.Context, d time.Duration) (ctx context.Context, limited *dialtrace.Timeout, cancel func()) {
+	limited, endLimited := dialtrace.WithTimeout(parent, d)
+	ctx, end := overtime.After(parent, limited, d, overtime.ForConnection)
+	return ctx, limited, func() { end(); endLimited() }
 }
 
 // prepare returns where to connect to, and with which credentials.
@@ -71,8 +83,9 @@ func (d *Dialer) prepare(a *Attempt, t *try) (pass ticket, at cluster.Location, 
 	return pass, at, err
 }
 
-// dialAndCheck makes a connection that is ready for requests, before ctx ends.
-func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *redis.Options) (r Result) {
+// dialAndCheck makes a connection that is ready for requests, before ctx ends. limited is for the
+// dialer.
+func (d *Dialer) dialAndCheck(ctx, limited context.Context, a *Attempt, t *try, opts *redis.Options) (r Result) {
 	var nc net.Conn
 	defer func() {
 		if r.Err != nil && nc != nil {
@@ -80,9 +93,6 @@ func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *red
 		}
 	}()
 	defer wire.Recover(&r.Err)
-	// The dialer gets a deadline, as from go-redis: it may have no other limit.
-	limited, cancel := context.WithTimeout(ctx, d.opts.DialTimeout)
-	defer cancel()
 	nc, err := t.dial(limited, opts)
 	if err != nil {
 		return Result{Err: err}
@@ -108,7 +118,7 @@ func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *red
 	case !r.Conn.Wire.KeepsDeadlines(d.cfg.Timeout):
 		r.close()
 		d.lacksDeadlines.Store(true)
-		return d.dialAndCheck(ctx, a, t, opts)
+		return d.dialAndCheck(ctx, limited, a, t, opts)
 	}
 	return r
 }

@@ -17,8 +17,8 @@ import (
 
 // race makes one connection, at the cost of one handshake.
 //
-// It has a patient try, which gets the whole dial timeout. Further tries run beside that, one at a
-// time, only while it is known not to have reached the server:
+// It has a patient try, which gets the whole dial timeout and the time that DNS takes. Further
+// tries run beside that, one at a time, only while it is known not to have reached the server:
 //
 //   - It waits for DNS or for TCP, which retransmits a lost SYN only after seconds. It goes on all
 //     the same, for the server may be far away, or its name may have another address.

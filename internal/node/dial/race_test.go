@@ -3,7 +3,6 @@ package dial
 import (
 	"context"
 	"net"
-	"net/http/httptrace"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
@@ -54,14 +54,12 @@ func TestThePausesGrowWhileDNSDoesNotAnswer(t *testing.T) {
 		opts, lookups := newServer(t).Options(), new(atomic.Int32)
 		opts.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			lookups.Add(1)
-			hooks := httptrace.ContextClientTrace(ctx)
-			hooks.DNSStart(httptrace.DNSStartInfo{})
-			<-ctx.Done()
-			hooks.DNSDone(httptrace.DNSDoneInfo{Err: ctx.Err()})
-			return nil, &net.DNSError{UnwrapErr: ctx.Err()}
+			return nil, peer.Resolve(ctx, clock.Forever)
 		}
-		require.Error(t, connectWith(opts))
-		require.InDelta(t, 7, lookups.Load(), 2, "lookups within a dial timeout")
+		began := time.Now()
+		require.ErrorAs(t, connectWith(opts), new(*net.DNSError))
+		require.Equal(t, defaultDialTimeout+dialtrace.LongestDNS, time.Since(began))
+		require.InDelta(t, 26, lookups.Load(), 7, "lookups of one dial")
 	})
 }
 

@@ -4,7 +4,23 @@ import (
 	"context"
 	"net"
 	"net/http/httptrace"
+	"time"
 )
+
+// Resolve is the DNS lookup of a fake dialer, which takes so long. It shows that to the hooks in
+// ctx, and fails if ctx ends, as net.Dialer does.
+func Resolve(ctx context.Context, takes time.Duration) error {
+	if hooks := httptrace.ContextClientTrace(ctx); hooks != nil {
+		hooks.DNSStart(httptrace.DNSStartInfo{})
+		defer hooks.DNSDone(httptrace.DNSDoneInfo{})
+	}
+	select {
+	case <-time.After(takes):
+		return nil
+	case <-ctx.Done():
+		return &net.DNSError{Err: "no answer", UnwrapErr: ctx.Err(), IsTimeout: ctx.Err() == context.DeadlineExceeded}
+	}
+}
 
 // Connect runs the TCP connect of a fake dialer, and shows it to the hooks in ctx as net.Dialer
 // does.
