@@ -101,7 +101,7 @@ type try struct {
 	cancel context.CancelFunc
 	trace  dialtrace.Trace
 
-	// promptUntil is a node timeout after TCP has connected; 0 unless the trace shows that.
+	// promptUntil is a node timeout after TCP has connected; long ago unless the trace shows that.
 	promptUntil clock.AtomicMono
 
 	mu    sync.Mutex // guards ended
@@ -110,6 +110,7 @@ type try struct {
 
 func (r *race) newTry() *try {
 	t := &try{race: r}
+	t.promptUntil.Store(-clock.Never)
 	t.ctx, t.cancel = context.WithCancel(r.ctx)
 	t.trace.Patience, t.trace.OnConnect = r.forConnect, func() { t.promptUntil.Store(r.clock.Mono().Add(r.every)); t.choose() }
 	return t
