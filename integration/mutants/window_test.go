@@ -20,7 +20,7 @@ var windowMutants = []mutant{
 		one("internal/node/pacer.go", "	p.slow, p.slowAt = true, now\n	if load", "	if load"),
 		check{transport, "TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime", "a timeout"}},
 	{"window: a server that has the script gets it again",
-		one("internal/node/dial/handshake.go", "if found.LacksScript && !script", "if script.Script != nil && !script"),
+		one("internal/node/dial/handshake.go", "if lacksScript {", "if script.upload {"),
 		check{locktest, "TestOnlyAServerThatLacksTheScriptGetsIt", "uploads of the script"}},
 	{"window: NOSCRIPT fails a request that was cut off",
 		one("internal/node/command.go", "&& r.resends == 1 {", "&& false {"),

@@ -42,6 +42,7 @@ func TestOnlyAWaitForNothingButDNSProlongsATimeout(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, due := traced(t), time.Now().Add(limit+c.by)
 				c.dial(ctx)
+				synctest.Wait()
 				deadline, _ := ctx.Deadline()
 				require.Equal(t, due, deadline)
 				<-ctx.Done()

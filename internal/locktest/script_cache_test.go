@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
@@ -53,12 +52,9 @@ func TestOnlyAServerThatLacksTheScriptGetsIt(t *testing.T) {
 	uses := map[string]func(*testing.T, Peers){
 		"a new pool":  func(t *testing.T, ps Peers) { warmPool(t, ps) },
 		"an operator": func(t *testing.T, ps Peers) { _, _ = testPool(t, ps).Check(bg) },
-		"a name that moves there": func(t *testing.T, ps Peers) {
-			z := newZone(replaced(t, ps))
-			p := z.pool(t, WithRestartGuard(0))
-			mustLock(t, p, WithLease(time.Hour))
-			z.point(0, ps[0].Dial)
-			time.Sleep(time.Minute)
+		"a reconnect": func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			ps.cut()
 			lockAndUnlock(t, p, "b")
 		},
 		"a forbidden key": func(t *testing.T, ps Peers) {
@@ -103,19 +99,40 @@ func TestAFullServerThatLacksAScriptIsNotCalledAProxy(t *testing.T) {
 	})
 }
 
-func TestAReconnectToAServerWithoutTheScriptTakesNoFurtherRoundTrip(t *testing.T) {
+func TestAReconnectSaysThatAFullServerCannotTakeTheScript(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		p := poolAt(t, ps, 20*time.Millisecond)
-		afterACut := func(resource string) time.Duration {
+		p := warmPool(t, ps)
+		ps.locked(func(x *peer.Faulty) { clear(x.Scripts) })
+		ps.fail("script load", outOfMemory)
+		ps.cut()
+		require.ErrorContains(t, unlocked(p.TryLock(bg, "a")), "used memory")
+	})
+}
+
+func TestAReconnectToARestartedServerTakesNoFurtherRoundTrip(t *testing.T) {
+	onBlankPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps.delay(20 * time.Millisecond)
+		p := bestEffortPool(t, ps)
+		warm(t, p)
+		after := func(fault func(), resource string) time.Duration {
 			time.Sleep(time.Second / 2)
 			began := time.Now()
-			ps.cut()
+			fault()
 			mustTryLock(t, p, resource)
 			return time.Since(began)
 		}
-		usual := afterACut("a")
-		ps.locked(func(x *peer.Faulty) { clear(x.Scripts) })
-		require.Equal(t, usual, afterACut("b"))
+		usual := after(ps.cut, "a")
+		require.Equal(t, usual, after(func() { ps[0].Reboot(true) }, "b"), "the script has come late")
 		require.Equal(t, 2, uploads(ps))
+	})
+}
+
+func TestAServerThatSaysERRBeforeNOSCRIPTGetsTheScript(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Do(func() { ps[0].BeforeNoScript = "ERR " })
+		p := testPool(t, ps)
+		mustTryLock(t, p, "a")
+		ps.locked(func(x *peer.Faulty) { clear(x.Scripts) })
+		mustTryLock(t, p, "b")
 	})
 }

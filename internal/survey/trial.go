@@ -27,6 +27,9 @@ const trialName = "check"
 // also fails with each of its commands.
 const noScript = "0000000000000000000000000000000000000000"
 
+// uploadTime is how much longer than other commands the lock script may take, on a slow link.
+const uploadTime = 5 * time.Second
+
 // TryLocking tries the lock script and every command that locks need. It changes no data, so it
 // leaves nothing behind whatever the server refuses: each write is one that finds nothing to do,
 // which a server checks like any other. forVote are the commands, with their replies, that the
@@ -50,6 +53,14 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	onChannels := s.commands([]any{publish, channel, "x"}, []any{subscribe, channel})
 	if t.Refusal = c.Do(append(slices.Concat(onServer, onKeys), run)...); t.Refusal != nil {
 		return t
+	}
+	if protocol.IsNoScript(run.Err()) {
+		load := c.Slot.LockScript().Load()
+		c.ExchangeBlocking(uploadTime, load)
+		if t.Refusal = c.Do(run); t.Refusal != nil {
+			return t
+		}
+		run.SetErr(cmp.Or(load.Err(), run.Err()))
 	}
 	_ = c.Do(slices.Concat(onQueues, onChannels)...) // locks do without these
 

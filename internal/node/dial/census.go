@@ -31,8 +31,9 @@ type censusTransport struct {
 	hung      hungCalls
 	plainPort plainPortWatch
 	dials     atomic.Uint64 // that may have reached a server
-	lastDial  atomic.Pointer[dialtrace.Timeout]
-	slowness  atomic.Int64 // how long credentials took last
+	slowness  atomic.Int64  // how long credentials took last
+
+	slowDial atomic.Pointer[dialtrace.Timeout] // of the last dial that was slow
 }
 
 // Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall
@@ -107,7 +108,7 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 	defer pass.close()
 	ctx, limited, cancel := withDialTimeout(ctx, pass.opts.DialTimeout)
 	defer cancel()
-	t.lastDial.Store(limited)
+	defer time.AfterFunc(pass.opts.DialTimeout/2, func() { t.slowDial.Store(limited) }).Stop()
 	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return t.dialAndAsk(ctx, limited, pass.opts, cmds) })
 	switch {
 	case err == nil:

@@ -38,6 +38,7 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 		return Result{Err: err, Began: began, Free: !asked && t.wasFree(err)}
 	}
 	d.hung.succeeded()
+	d.hasConnected.CompareAndSwap(false, a.purpose == ForRequests)
 	made.Began, made.Conn.login = began, pass.login
 	made.Prompt = d.cfg.Clock.Mono() < t.promptUntil.Load()
 	made.Location = d.witnessed(t.ctx, a.purpose, at, made)
@@ -66,6 +67,9 @@ func (d *Dialer) prepare(a *Attempt, t *try) (pass ticket, at cluster.Location, 
 	}
 	a.hasClient.Store(true)
 	at, err = d.locate(ctx, a)
+	if wire.IsTimeout(err) && d.isDNSSlow(a) {
+		err = slowDNS(d.opts.DialTimeout)
+	}
 	if err != nil {
 		return pass, at, err
 	}

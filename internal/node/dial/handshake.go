@@ -15,22 +15,20 @@ import (
 
 // Handshake is what a new connection has shown of its server.
 type Handshake struct {
-	Clock       voters.ClockSample
-	Inspection  []redis.Cmder // with their replies
-	LacksScript bool          // the server still needs the lock script
+	Clock      voters.ClockSample
+	Inspection []redis.Cmder // with their replies
 	// Forbidden is set if an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request,
 	// and Clock has no time.
 	Forbidden error
 }
 
-// scriptCheck is the script that a handshake uploads if its server lacks it. To find that out, the
-// handshake calls it without a request. The zero value leaves scripts alone.
+// scriptCheck is the script that a server must be able to run. The zero value leaves scripts alone.
 type scriptCheck struct {
 	*protocol.Script
 	stateKey string // the call's key, by which a server with hash slots finds the shard
-	// onlyAsk is for a node that reconnects: it sends the script with its next pipeline, which
-	// spares its callers a round trip.
-	onlyAsk bool
+	// upload has the handshake call the script without a request, and upload it if it is missing.
+	// That is only for a node's first connection, because a pause of writes holds the call up.
+	upload bool
 }
 
 // trivialScript is loaded to see whether a server takes scripts. A proxy that shards refuses that,
@@ -44,7 +42,10 @@ func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.I
 	cmds, load, call := []redis.Cmder{c.Time}, trivialScript.Load(), new(redis.Cmd)
 	if script.Script != nil {
 		call = redis.NewCmd(ctx, "evalsha", script.Digest, 1, script.stateKey, 0)
-		cmds = append(cmds, load, call)
+		cmds = append(cmds, load)
+	}
+	if script.upload {
+		cmds = append(cmds, call)
 	}
 	asked := now()
 	err = c.send(ctx, append(cmds, inspection...))
@@ -62,16 +63,21 @@ func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.I
 		return found, nil
 	}
 	// A full Valkey 9.2 loads no script, but runs those that it has.
-	found.LacksScript = protocol.IsNoScript(call.Err())
-	if err := checkLoad(load, trivialScript); err != nil && script.Script != nil && (found.LacksScript || !isFull(err)) {
+	if isFull(load.Err()) && !script.upload {
+		if err := c.Exchange([]redis.Cmder{call}); err != nil {
+			return Handshake{}, err
+		}
+	}
+	lacksScript := protocol.IsNoScript(call.Err())
+	if err := checkLoad(load, trivialScript); err != nil && script.Script != nil && (lacksScript || !isFull(err)) {
 		return Handshake{}, err
 	}
 	var ok bool
 	if found.Clock.Micros, ok = c.Micros(); !ok {
 		return Handshake{}, cmp.Or(c.Time.Err(), error(reason.Text("its clock shows an impossible time")))
 	}
-	if found.LacksScript && !script.onlyAsk {
-		load, found.LacksScript = script.Load(), false
+	if lacksScript {
+		load = script.Load()
 		return found, cmp.Or(c.Exchange([]redis.Cmder{load}), checkLoad(load, script.Script))
 	}
 	return found, nil

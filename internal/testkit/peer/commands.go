@@ -115,7 +115,7 @@ func (s *Server) evalsha(sha string, keys, args []string) resp.Value {
 	case slices.ContainsFunc(keys, s.forbids):
 		return noAccess
 	case !loaded:
-		return failure("NOSCRIPT No matching script. Please use EVAL.")
+		return failure(s.BeforeNoScript + "NOSCRIPT No matching script. Please use EVAL.")
 	}
 	if code.name == "lock" && len(args) == 1 { // a call without requests only asks for the script
 		s.Counts["empty call"]++

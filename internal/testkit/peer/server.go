@@ -27,6 +27,8 @@ type Server struct {
 	Uploads int               // of the lock script
 	lua     *interpreter
 
+	BeforeNoScript string // begins the error for a missing script
+
 	member *ClusterNode // nil unless the server is part of a cluster
 
 	now   time.Time // of the present command: time stands still within a script
