@@ -37,6 +37,27 @@ func TestANewPoolLocksOnceSlowDNSHasAnswered(t *testing.T) {
 	}
 }
 
+func TestAFirstTryLockOutlastsASilentNameServer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		var w uplink
+		w.setLookup(silentNameServer)
+		mustTryLock(t, w.pool(t, ps), "a")
+	})
+}
+
+func TestACallThatEndsDuringALookupNamesDNS(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		var w uplink
+		p := w.pool(t, ps)
+		warm(t, p)
+		w.setLookup(silentNameServer)
+		ps.cut()
+		require.ErrorContains(t, unlocked(p.TryLock(bg, "a")), "DNS lookup")
+		require.ErrorContains(t, unlocked(w.pool(t, ps).TryLock(timeout(t, time.Second), "a")), "DNS lookup")
+		require.ErrorContains(t, unlocked(w.pool(t, ps).Lock(timeout(t, time.Second), "a")), "DNS lookup")
+	})
+}
+
 func TestALockOutlastsACutBesideASilentNameServer(t *testing.T) {
 	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
 		l := mustLock(t, p)

@@ -44,7 +44,7 @@ func (a *admission) resume(next linkState) {
 // refuseRequests makes Submit fail, tells the voters and the operator, and returns what was
 // queued. A node that is still connecting is not lost yet.
 func (a *admission) refuseRequests(why error) (unsent []*Request) {
-	connecting := why == reasonConnecting
+	connecting := why == reasonConnecting || why == reasonResolving
 	unsent, wasUp, closing := a.box.markDown(why, connecting)
 	switch {
 	case !connecting:

@@ -89,6 +89,7 @@ type Events interface {
 // Why a node did not grant.
 const (
 	reasonConnecting = reason.Text("no answer yet: still connecting")
+	reasonResolving  = reasonConnecting + "; the DNS lookup is slow"
 	reasonNeverSent  = reason.Text("not asked: the other nodes had already decided")
 	reasonClock      = reason.Text("its clock differs from ours: no vote until that is settled")
 	reasonMoved      = reason.Text("it failed over, or was a replica for a moment: no vote until that is checked")

@@ -33,7 +33,7 @@ type censusTransport struct {
 	dials     atomic.Uint64 // that may have reached a server
 	slowness  atomic.Int64  // how long credentials took last
 
-	slowDial atomic.Pointer[dialtrace.Timeout] // of the last dial that was slow
+	slowDial atomic.Pointer[dialtrace.Timeout] // of the last dial that was slow, until one succeeds
 }
 
 // Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall
@@ -113,6 +113,7 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 	switch {
 	case err == nil:
 		t.hung.succeeded()
+		t.slowDial.Store(nil)
 		return got, nil
 	case ctx.Err() != nil, wire.IsTimeout(err):
 		return got, whyTimedOut(err, pass.opts.DialTimeout)

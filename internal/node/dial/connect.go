@@ -67,7 +67,7 @@ func (d *Dialer) prepare(a *Attempt, t *try) (pass ticket, at cluster.Location, 
 	}
 	a.hasClient.Store(true)
 	at, err = d.locate(ctx, a)
-	if wire.IsTimeout(err) && d.isDNSSlow(a) {
+	if wire.IsTimeout(err) && d.IsDNSSlow(a) {
 		err = slowDNS(d.opts.DialTimeout)
 	}
 	if err != nil {
