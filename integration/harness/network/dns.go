@@ -16,7 +16,7 @@ import (
 // domain makes a host name of an address: 127.64.0.1.test resolves to 127.64.0.1.
 const domain = ".test"
 
-// dnsServer is the name server of a namespace.
+// dnsServer answers for both name servers of a namespace.
 type dnsServer struct {
 	mu        sync.Mutex      // guards the fields below
 	asked     map[string]bool // the names whose address somebody has asked for
@@ -24,17 +24,17 @@ type dnsServer struct {
 	ignored   int
 }
 
-// startDNS runs one goroutine, which ends with the test.
+// startDNS runs a goroutine for each name server, which ends with the test.
 func startDNS(t testing.TB) *dnsServer {
-	conn, err := net.ListenPacket("udp", net.JoinHostPort(dnsAddress, "53"))
-	require.NoError(t, err)
 	d := &dnsServer{asked: map[string]bool{}}
 	var serving sync.WaitGroup
-	serving.Go(func() { d.serve(conn) })
-	t.Cleanup(func() {
-		_ = conn.Close()
-		serving.Wait()
-	})
+	t.Cleanup(serving.Wait)
+	for _, addr := range []string{firstDNS, secondDNS} {
+		conn, err := net.ListenPacket("udp", net.JoinHostPort(addr, "53"))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		serving.Go(func() { d.serve(conn) })
+	}
 	return d
 }
 

@@ -41,6 +41,17 @@ var (
 		play:  underWorkload(few, 12*time.Second, func(s *site) { s.dns.loseFirstQueries() }),
 		needs: func(s Setup) bool { return s.ByName },
 	}
+	// SilentDNS silences the first name server for longer than the TTL, so that each lookup takes
+	// just over 5 s. Early in that time, the servers close all connections.
+	SilentDNS = Event{
+		Name: "silent-dns",
+		play: underWorkload(few, 35*time.Second, func(s *site) {
+			s.firewall.drop("PEER == " + firstDNS)
+			s.sleepUntil(calm)
+			s.hangUp()
+		}),
+		needs: func(s Setup) bool { return s.ByName },
+	}
 	// CutOne cuts all pools off from one server of three, for longer than the TTL.
 	CutOne = Event{
 		Name:  "cut-one",

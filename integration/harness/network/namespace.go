@@ -102,7 +102,8 @@ func furnishNamespace(t *testing.T) {
 	command(t, "", "ip", "link", "set", "lo", "up", "mtu", "1500", "gso_max_segs", "1")
 
 	conf := filepath.Join(t.TempDir(), "resolv.conf")
-	require.NoError(t, os.WriteFile(conf, []byte("nameserver "+dnsAddress+"\nsearch .\n"), 0o644))
+	text := "nameserver " + firstDNS + "\nnameserver " + secondDNS + "\nsearch .\n"
+	require.NoError(t, os.WriteFile(conf, []byte(text), 0o644))
 	require.NoError(t, syscall.Mount(conf, "/etc/resolv.conf", "", syscall.MS_BIND, ""))
 	t.Cleanup(func() { _ = syscall.Unmount("/etc/resolv.conf", syscall.MNT_DETACH) })
 }

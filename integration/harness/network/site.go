@@ -22,8 +22,9 @@ import (
 // The test itself uses 127.0.0.1, which no fault touches.
 const (
 	firstNet   = 64
-	dnsAddress = "127.66.0.53"
-	faultyNets = "127.64.0.0/14" // both libraries' and the DNS server's
+	firstDNS   = "127.66.0.53"
+	secondDNS  = "127.66.0.54"
+	faultyNets = "127.64.0.0/14" // both libraries' and the name servers'
 )
 
 // Setup is the servers of a case, and how pools reach them.
@@ -57,7 +58,8 @@ func (s Setup) String() string {
 // site is a set-up that runs in this process's namespace.
 type site struct {
 	Setup
-	ports    []string // by server
+	ports    []string        // by server
+	clients  []*redis.Client // likewise
 	firewall firewall
 	dns      *dnsServer
 	began    time.Time // of the event
@@ -70,7 +72,6 @@ type site struct {
 func startSite(t *testing.T, setup Setup) *site {
 	s := &site{Setup: setup, firewall: startFirewall(t), dns: startDNS(t)}
 	cert := servers.NewCertificate(t)
-	var clients []*redis.Client
 	for range setup.Servers {
 		server, addr := servers.StartTLS(t, cert, servers.WithArgs("--bind", "0.0.0.0"))
 		if !setup.TLS {
@@ -78,9 +79,9 @@ func startSite(t *testing.T, setup Setup) *site {
 		}
 		_, port, err := net.SplitHostPort(addr)
 		require.NoError(t, err)
-		s.ports, clients = append(s.ports, port), append(clients, server.Client())
+		s.ports, s.clients = append(s.ports, port), append(s.clients, server.Client())
 	}
-	redlocktest.Init(t, clients...)
+	redlocktest.Init(t, s.clients...)
 	return s
 }
 
@@ -109,6 +110,14 @@ func (s *site) drop(match string, from, to time.Duration) {
 	s.sleepUntil(to)
 	s.firewall.heal()
 	s.noteDelay(to)
+}
+
+// hangUp has all servers close the pools' connections.
+func (s *site) hangUp() {
+	t := s.firewall.t
+	for _, c := range s.clients {
+		require.NoError(t, c.ClientKillByFilter(t.Context(), "type", "normal").Err())
+	}
 }
 
 func (s *site) sleepUntil(at time.Duration) { time.Sleep(time.Until(s.began.Add(at))) }

@@ -32,6 +32,7 @@ var networkEvents = []networkEvent{
 	{Event: network.CutOne, promise: noCallFails},
 	{Event: network.Flapping, promise: runningPoolsOnThreeServersFailNoCall},
 	{Event: network.Forgetting},
+	{Event: network.SilentDNS, promise: poolsConnectAfterOneLookup},
 	{Event: network.CutAll},
 	{Event: network.LostQuery, promise: newPoolsLockWithinASecond},
 }
@@ -100,6 +101,15 @@ func runningPoolsOnThreeServersFailNoCall(t *testing.T, s network.Setup, c netwo
 
 func newPoolsLockWithinASecond(t *testing.T, _ network.Setup, c network.Cost) {
 	assert.Zero(t, lateNewPools(c, time.Second), "new pools without a lock after a second")
+}
+
+// A running pool makes a call each second.
+func poolsConnectAfterOneLookup(t *testing.T, _ network.Setup, c network.Cost) {
+	assert.Zero(t, c.Lost, "lost locks")
+	for _, calls := range c.Running {
+		assert.LessOrEqual(t, calls.Failed, 7, "failed calls of a running pool")
+	}
+	assert.Zero(t, lateNewPools(c, 7*time.Second), "new pools without a lock after 7 s")
 }
 
 // Go's resolver repeats a query after 5 s. At 5 % loss, 19 % of lookups lose one of their four
