@@ -40,8 +40,9 @@ type Due struct {
 // Agenda is a set of items, ordered by when they are due. One goroutine calls Wait, HasJumped and
 // TakeDue; any may call the rest.
 type Agenda[T Item] struct {
-	clock clock.Clock // set by New, then read-only
-	timer *time.Timer // ends Wait; set under mu
+	clock clock.Clock   // set by New, then read-only
+	timer *time.Timer   // signals rang; set under mu
+	rang  chan struct{} // ends Wait
 
 	mu      sync.Mutex // guards the fields below, and all entries. No other mutex is taken under it
 	list    []T        // all items, also those that TakeDue has returned
@@ -54,7 +55,18 @@ type Agenda[T Item] struct {
 
 // New returns an empty agenda.
 func New[T Item](c clock.Clock) *Agenda[T] {
-	return &Agenda[T]{clock: c, timer: time.NewTimer(clock.Forever), tick: longestTick}
+	a := &Agenda[T]{clock: c, rang: make(chan struct{}, 1), tick: longestTick}
+	// A timer's own channel would hang Go 1.25 under synctest, if Reset(0) found a goroutine
+	// waiting there (go.dev/issue/76052).
+	a.timer = time.AfterFunc(clock.Forever, a.ring)
+	return a
+}
+
+func (a *Agenda[T]) ring() {
+	select {
+	case a.rang <- struct{}{}:
+	default:
+	}
 }
 
 // Add adds an item. It is not due before Set says so.
@@ -125,7 +137,7 @@ func (a *Agenda[T]) Wait(stop <-chan struct{}) bool {
 	case <-stop:
 		a.timer.Stop()
 		return false
-	case <-a.timer.C:
+	case <-a.rang:
 		return true
 	}
 }

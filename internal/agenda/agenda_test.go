@@ -33,3 +33,20 @@ func TestWaitEndsWhenAnItemIsDueByItsLatestTime(t *testing.T) {
 		require.Len(t, a.All(), 2)
 	})
 }
+
+// With a timer's own channel, this hangs on Go 1.25.
+func TestAnItemThatIsDueAtOnceEndsAWaitEachTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, it := New[*item](clock.New()), new(item)
+		a.Add(it)
+		for range 3 {
+			woken := make(chan bool)
+			go func() { woken <- a.Wait(nil) }()
+			synctest.Wait()
+			a.Set(it, Due{TTL: time.Minute})
+			require.True(t, <-woken)
+			due, _ := a.TakeDue(nil)
+			require.Len(t, due, 1)
+		}
+	})
+}
