@@ -5,6 +5,7 @@ go 1.25.0
 require (
 	github.com/redis/go-redis/v9 v9.21.0
 	golang.org/x/sync v0.1.0
+	golang.org/x/sys v0.30.0
 )
 
 // Only redlocktest, cmd/redlock and tests import these.
@@ -15,7 +16,6 @@ require (
 	github.com/spf13/pflag v1.0.5
 	github.com/stretchr/testify v1.8.0
 	github.com/yuin/gopher-lua v1.1.1
-	golang.org/x/sys v0.30.0
 )
 
 require (

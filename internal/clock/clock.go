@@ -40,7 +40,7 @@ func (a *AtomicMono) Store(m Mono) { a.v.Store(int64(m)) }
 // added to: sums overflow at TTLs of centuries.
 type Instant struct {
 	Mono Mono          // may stand still while the machine is suspended
-	Boot time.Duration // counts suspension (Linux: CLOCK_BOOTTIME; elsewhere the wall clock)
+	Boot time.Duration // counts suspension (other than on Linux and macOS, by the wall clock)
 }
 
 // At returns the instant d after the epoch, on a machine that was never suspended.
@@ -64,12 +64,22 @@ func Elapsed(a, b Instant) time.Duration {
 	return max(b.Mono.Sub(a.Mono), b.Boot-a.Boot)
 }
 
+// Machine reads a clock that all processes of this machine share, and that counts suspension. On
+// Linux and macOS that is the time since the boot, which nobody sets, and elsewhere the wall clock.
+func Machine() time.Duration {
+	if sinceBoot := readBootTime(); sinceBoot > 0 {
+		return sinceBoot
+	}
+	return time.Duration(time.Now().UnixNano())
+}
+
 // Clock reads instants. Make one with New.
 type Clock struct {
-	epoch  time.Time
-	boot   func() time.Duration // the clock that counts suspension, since the epoch
-	missed *atomic.Int64        // what both clocks have missed, by most of the nodes' clocks
-	wall   func() time.Time
+	epoch    time.Time
+	boot     func() time.Duration // the clock that counts suspension, since the epoch
+	missed   *atomic.Int64        // what both clocks have missed, by most of the nodes' clocks
+	wall     func() time.Time
+	settable bool // boot is the wall clock; never so with a simulated Source
 
 	corrections *corrections
 }
@@ -101,7 +111,9 @@ func New() Clock {
 	if Simulate != nil {
 		return From(Simulate())
 	}
-	return From(Source{Boot: newBootClock(), Missed: new(atomic.Int64)})
+	c := From(Source{Boot: newBootClock(), Missed: new(atomic.Int64)})
+	c.settable = bootIsSet
+	return c
 }
 
 // From makes a clock whose epoch is now, of a source.
@@ -126,7 +138,7 @@ func (c Clock) Wall() time.Time { return c.wall() }
 
 // Pace is now on clocks that nobody sets: servers' clocks are compared with it.
 func (c Clock) Pace() Instant {
-	if bootIsSet {
+	if c.settable {
 		return At(c.Mono().SinceEpoch())
 	}
 	return c.Now()
