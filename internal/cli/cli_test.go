@@ -53,7 +53,7 @@ func TestWrongFilesForTLSAreNamed(t *testing.T) {
 		want string
 	}{
 		"no TLS":               {"redis://a:1", cli.TLSFiles{CACert: good.CACert}, "node 1 of 1 has no TLS: begin its URL with rediss://"},
-		"no file":              {"rediss://a:1", cli.TLSFiles{CACert: "/no/file"}, "--cacert (or REDLOCK_TLS_CACERT): open /no/file: no such file"},
+		"no file":              {"rediss://a:1", cli.TLSFiles{CACert: "/no/file"}, "--cacert (or REDLOCK_TLS_CACERT): open /no/file: "},
 		"no certificate":       {"rediss://a:1", cli.TLSFiles{CACert: good.Key}, "has no certificate"},
 		"half a file":          {"rediss://a:1", cli.TLSFiles{CACert: half}, "is cut off"},
 		"damaged":              {"rediss://a:1", cli.TLSFiles{CACert: damaged}, "is damaged"},

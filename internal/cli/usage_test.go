@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -120,9 +121,13 @@ func TestNoRefusalAdvisesAnotherGuard(t *testing.T) {
 
 func TestAnImpossibleNodeTimeoutIsRefused(t *testing.T) {
 	t.Setenv(cli.EnvNodes, "127.0.0.1:1")
-	for _, line := range []string{"run % k -- true", "lead % k -- true", "ready %"} {
+	for _, line := range []string{"run % k --", "lead % k --", "ready %"} {
 		for _, flag := range []string{"--node-timeout -1s", "--node-timeout 8s"} {
-			assert.Contains(t, refusal(t, strings.Fields(strings.Replace(line, "%", flag, 1))...), flag)
+			args := strings.Fields(strings.Replace(line, "%", flag, 1))
+			if strings.HasSuffix(line, "--") {
+				args = append(args, os.Args[0]) // a program that every system has
+			}
+			assert.Contains(t, refusal(t, args...), flag)
 		}
 	}
 }

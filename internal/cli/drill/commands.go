@@ -66,6 +66,11 @@ func (c nodeCommands) check(o *userNodes) error {
 	return nil
 }
 
+func hasShell() bool {
+	_, err := exec.LookPath("sh")
+	return err == nil
+}
+
 // expand replaces {node}, {host}, {port} and {addr}.
 func expand(text string, i int, addr string) string {
 	host, port, _ := net.SplitHostPort(addr) // both empty for a unix socket

@@ -1,10 +1,9 @@
-//go:build linux || darwin
-
 package drill
 
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -19,10 +18,22 @@ const oneLock = `{"at":1,"kind":"acquired","client":"A","hold":"a","resources":[
 // spellings returns paths that lead to an existing file.
 func spellings(t *testing.T, path string) []string {
 	dir := t.TempDir()
-	require.NoError(t, os.Symlink(path, dir+"/soft"))
 	require.NoError(t, os.Link(path, dir+"/hard"))
-	require.NoError(t, os.Symlink(filepath.Dir(path), dir+"/dir"))
-	return []string{path, filepath.Dir(path) + "/./" + filepath.Base(path), dir + "/soft", dir + "/hard", dir + "/dir/" + filepath.Base(path)}
+	all := []string{path, filepath.Dir(path) + "/./" + filepath.Base(path), dir + "/hard"}
+	if symlink(t, path, dir+"/soft") && symlink(t, filepath.Dir(path), dir+"/dir") {
+		all = append(all, dir+"/soft", dir+"/dir/"+filepath.Base(path))
+	}
+	return all
+}
+
+// symlink makes a symbolic link. It returns false on a Windows that gives this user none.
+func symlink(t *testing.T, target, link string) bool {
+	err := os.Symlink(target, link)
+	if _, missing := os.Lstat(link); missing != nil && runtime.GOOS == "windows" {
+		return false
+	}
+	require.NoError(t, err)
+	return true
 }
 
 func TestAReportOfNothingIsRefused(t *testing.T) {
@@ -81,11 +92,14 @@ func TestADrillOverwritesNoInput(t *testing.T) {
 
 func TestTheOutputsOfADrillDoNotShareAFile(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, os.Symlink(dir+"/out", dir+"/link"))
-	_, errs := clitest.Execute(t, cli.ExitUsage, "drill", "nonsense", "--report", dir+"/link", "--history", dir+"/out")
+	alias := dir + "/./out"
+	if symlink(t, dir+"/out", dir+"/link") {
+		alias = dir + "/link"
+		defer require.FileExists(t, alias)
+	}
+	_, errs := clitest.Execute(t, cli.ExitUsage, "drill", "nonsense", "--report", alias, "--history", dir+"/out")
 	require.Contains(t, errs, "are the same file")
 	require.NoFileExists(t, dir+"/out", "a drill that has not begun leaves no empty file")
-	require.FileExists(t, dir+"/link")
 
 	_, errs = clitest.Execute(t, cli.ExitUsage, "drill", "nonsense", "--report", os.DevNull, "--json", os.DevNull)
 	require.Contains(t, errs, "there is no scenario")

@@ -73,6 +73,10 @@ func checkPossible(chosen []scenario, f nodeSet, all bool) error {
 		if why != "" && !all {
 			return cli.Usagef("%s: %s", sc.name, why)
 		}
+		if _, isUsers := f.(*userNodes); isUsers && why == "" && len(sc.needs) > 0 && !hasShell() {
+			return cli.Usagef("%s: the drill runs your commands with sh, which is not in PATH: "+
+				"add it, or on Windows use Git Bash", sc.name)
+		}
 	}
 	if !possible {
 		return cli.Usagef("no scenario can run on these nodes: %s", chosen[0].skipReason(f))

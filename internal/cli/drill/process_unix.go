@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redlock/redlock/internal/cli"
 	"golang.org/x/sys/unix"
 )
 
@@ -33,7 +34,7 @@ func pause(pid int) error {
 		switch _, err := unix.Wait4(pid, &ws, unix.WUNTRACED, nil); {
 		case err != nil && !errors.Is(err, unix.EINTR):
 			return err
-		case err == nil && ws.Stopped():
+		case err == nil && cli.StoppedBy(ws) != 0:
 			return nil
 		case err == nil && (ws.Exited() || ws.Signaled()):
 			return errors.New("it has ended")

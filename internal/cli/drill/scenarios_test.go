@@ -1,5 +1,3 @@
-//go:build linux || darwin
-
 package drill
 
 import (
@@ -96,6 +94,16 @@ func TestBadInputOfADrillSaysWhatToDo(t *testing.T) {
 	}
 }
 
+func TestCommandsWithoutAShellAreRefusedBeforeTheDrill(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	for _, name := range []string{"one-node", "failover", "all"} {
+		out, errs := clitest.Execute(t, cli.ExitUsage, "drill", name, "--nodes", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3",
+			"--stop-cmd", "x {node}", "--start-cmd", "x {node}", "--failover-cmd", "x {node}")
+		require.Contains(t, errs, "sh, which is not in PATH")
+		require.Empty(t, out)
+	}
+}
+
 func TestADrillOnTheUsersNodesSkipsWhatItCannotDo(t *testing.T) {
 	probe, err := openUserNodes(t.Context(), cli.NodeList{URLs: []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}}, keyspace{}, nodeCommands{}, false)
 	require.NoError(t, err)
@@ -106,7 +114,7 @@ func TestADrillOnTheUsersNodesSkipsWhatItCannotDo(t *testing.T) {
 	}
 	require.Equal(t, map[string]bool{"one-node": true, "two-nodes": true, "majority": true, "restart": true, "rolling": true, "clock": true, "failover": true,
 		"flush": false, "frozen-node": false, "frozen-majority": false, "slow-node": false, "partition": false, "lost-reply": false,
-		"paused-holder": false, "contend": false}, left)
+		"paused-holder": !canPause, "contend": false}, left)
 }
 
 func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {

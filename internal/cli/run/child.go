@@ -47,6 +47,8 @@ func startError(name string, err error) error {
 	switch {
 	case errors.As(err, new(missingError)):
 		return cli.Exitf(cli.ExitNotFound, "%s: cannot execute: %v", name, err)
+	case errors.Is(err, exec.ErrDot): // cmd.exe would run it
+		return cli.Exitf(cli.ExitCannotExec, "%s is in the current directory, which is not searched: write .%c%[1]s", name, os.PathSeparator)
 	case isNotFound(err):
 		return cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
 	}

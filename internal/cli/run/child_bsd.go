@@ -22,6 +22,6 @@ func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }
 func ownExecutable() (string, error) { return os.Executable() }
 func setProcessName(string)          {}
 
-// sharedClock is the same in all processes, and counts a suspend. Here that is the wall clock, as
-// for the lock's own deadline.
-func sharedClock() time.Duration { return time.Duration(time.Now().UnixNano()) }
+// zombieWait is how long a group may refuse a signal before that is believed. macOS answers EPERM
+// for a group that has only zombies, until their parents have collected them.
+const zombieWait = 100 * time.Millisecond

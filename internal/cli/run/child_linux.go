@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,11 +30,5 @@ func ownExecutable() (string, error) {
 // setProcessName sets the name that top shows.
 func setProcessName(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
 
-// sharedClock is the same in all processes, and counts a suspend.
-func sharedClock() time.Duration {
-	var now unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) != nil {
-		return time.Duration(time.Now().UnixNano())
-	}
-	return time.Duration(now.Nano())
-}
+// zombieWait is 0, because a group of zombies takes signals here.
+const zombieWait = 0

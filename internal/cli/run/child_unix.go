@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/clock"
 	"golang.org/x/sys/unix"
 )
 
@@ -59,7 +60,7 @@ func (ch *child) setKillTime(at time.Time) {
 
 // onSharedClock converts a time. A pause between its two readings makes the result earlier, never
 // later.
-func onSharedClock(t time.Time) time.Duration { return sharedClock() + time.Until(t) }
+func onSharedClock(t time.Time) time.Duration { return clock.Machine() + time.Until(t) }
 
 // send passes the times to kill on, until the watcher has exited.
 func (ch *child) send(w *watcherProcess) {
@@ -184,7 +185,7 @@ func startWatcher(env []string) (*watcherProcess, error) {
 	go func() {
 		defer close(w.exited)
 		defer p.Release()
-		for ws, err := waitFor(p.Pid); err == nil && ws.Stopped(); ws, err = waitFor(p.Pid) {
+		for ws, err := waitFor(p.Pid); err == nil && cli.StoppedBy(ws) != 0; ws, err = waitFor(p.Pid) {
 			_ = p.Signal(unix.SIGCONT) // or we would never learn that the job has ended
 		}
 	}()

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -47,12 +48,21 @@ func (j *job) signalGroup(s unix.Signal) error {
 	if j.groupEnded.Load() {
 		return nil
 	}
-	err := unix.Kill(-j.group, s)
+	err := killGroup(unix.Kill, j.group, s, zombieWait)
 	if errors.Is(err, unix.ESRCH) {
 		j.groupEnded.Store(true)
 		return nil
 	}
 	return err
+}
+
+// killGroup repeats a signal that is refused, for up to wait. Signal 0 is a poll, and never waits.
+func killGroup(kill func(int, unix.Signal) error, group int, s unix.Signal, wait time.Duration) error {
+	for end := time.Now().Add(wait); ; time.Sleep(time.Millisecond) {
+		if err := kill(-group, s); s == 0 || !errors.Is(err, unix.EPERM) || !time.Now().Before(end) {
+			return err
+		}
+	}
 }
 
 // signalLeader sends a signal to the command. It is no error if the command has just ended.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/clock"
 	"golang.org/x/sys/unix"
 )
 
@@ -30,7 +31,7 @@ const watcherName = "job-watcher"
 type watchOrder struct {
 	Path   string
 	Args   []string
-	KillAt time.Duration // by sharedClock
+	KillAt time.Duration // by clock.Machine
 }
 
 // startReport is the watcher's answer.
@@ -82,8 +83,8 @@ func (w *watcher) run() int {
 
 	// 2. Report its stops and its exit.
 	ws, err := waitFor(started.PID)
-	for ; err == nil && ws.Stopped(); ws, err = waitFor(started.PID) {
-		_ = w.out.Encode(childEvent{Stopped: ws.StopSignal()})
+	for ; err == nil && cli.StoppedBy(ws) != 0; ws, err = waitFor(started.PID) {
+		_ = w.out.Encode(childEvent{Stopped: cli.StoppedBy(ws)})
 	}
 	if err != nil {
 		return cli.ExitFailed
@@ -105,7 +106,7 @@ func (w *watcher) run() int {
 }
 
 func (o watchOrder) start() startReport {
-	if sharedClock() >= o.KillAt {
+	if clock.Machine() >= o.KillAt {
 		return startReport{Late: true}
 	}
 	attr := &os.ProcAttr{Files: stdio(), Sys: cli.GroupAttr()}
@@ -146,10 +147,10 @@ func (w *watcher) killWhenDue(at time.Duration) {
 			times <- next
 		}
 	}()
-	for due, connected := at, true; connected && sharedClock() < due; {
+	for due, connected := at, true; connected && clock.Machine() < due; {
 		select {
 		case due, connected = <-times:
-		case <-time.After(min(due-sharedClock(), deadlineInterval)):
+		case <-time.After(min(due-clock.Machine(), deadlineInterval)):
 		}
 	}
 	w.overdue.Store(true)
