@@ -1,12 +1,10 @@
 package redlocktest
 
 import (
-	"errors"
 	"net"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -211,7 +209,7 @@ func TestNewConnectionsAreRefusedAndOldOnesGoOn(t *testing.T) {
 	old := connected(t, n.Addr())
 	require.NoError(t, n.RefuseNew(true))
 	_, err := net.Dial("tcp", n.Addr())
-	require.True(t, errors.Is(err, syscall.ECONNREFUSED), "got %v", err)
+	require.ErrorIs(t, err, connectionRefused())
 	old.ping()
 	require.NoError(t, n.RefuseNew(false))
 	fresh := dial(t, n.Addr())

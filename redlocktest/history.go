@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	clocks "github.com/redlock/redlock/internal/clock"
 )
 
 // History records what happens in a test, so that it can be checked afterwards. Any number of
@@ -25,8 +27,8 @@ type History struct {
 type HistoryOption func(*History)
 
 // WithClock sets the history's clock. The default is a clock that all processes of the machine
-// share. It runs on while a process is frozen. On Linux, it also runs on while the machine is
-// suspended, and nobody can set it. In virtual time (testing/synctest), use
+// share. It runs on while a process is frozen or the machine is suspended. On Linux and macOS,
+// nobody can set it. In virtual time (testing/synctest), use
 //
 //	start := time.Now()
 //	h := redlocktest.NewHistory(redlocktest.WithClock(func() time.Duration { return time.Since(start) }))
@@ -36,7 +38,7 @@ func WithClock(now func() time.Duration) HistoryOption {
 
 // NewHistory makes an empty history in memory.
 func NewHistory(opts ...HistoryOption) *History {
-	h := &History{clock: machineTime}
+	h := &History{clock: clocks.Machine}
 	for _, o := range opts {
 		o(h)
 	}

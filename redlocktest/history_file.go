@@ -8,8 +8,7 @@ import (
 	"sync"
 )
 
-// historyFile is a history's file, with one JSON object on each line. Each line is a single write
-// with O_APPEND. Linux does not mix such writes of different processes, so they need no lock.
+// historyFile is a history's file, with one JSON object on each line.
 type historyFile struct {
 	path string   // set by OpenHistory, then read-only
 	out  *os.File // the same
@@ -23,7 +22,7 @@ type historyFile struct {
 // own History. If a process is killed, its records are still in the file. The caller closes the
 // history.
 func OpenHistory(path string, opts ...HistoryOption) (*History, error) {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+	out, err := os.OpenFile(path, historyAccess|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("redlocktest: opening a history: %w", err)
 	}
@@ -47,7 +46,7 @@ func (h *History) Close() error {
 func (f *historyFile) append(r Record) {
 	line, err := json.Marshal(r)
 	if err == nil {
-		_, err = f.out.Write(append(line, '\n'))
+		err = appendLine(f.out, append(line, '\n'))
 	}
 	if err == nil {
 		return

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
@@ -31,7 +32,12 @@ import (
 // stops virtual time, and causes a warning. Give each client an IP address and a port
 // of its own as Addr: go-redis looks up a name, even its default, and that can crash a bubble.
 // Close the pool before the server, which each Dial would start again.
+//
+// It panics in a 32-bit program, where miniredis can grant no lock.
 func InitMiniredis(m *miniredis.Miniredis) {
+	if strconv.IntSize < 64 {
+		panic(errNeeds64Bits)
+	}
 	if m.Server() == nil {
 		if err := startInMemory(m); err != nil {
 			panic("redlocktest: " + err.Error())

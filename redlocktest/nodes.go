@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -32,10 +33,18 @@ func Start(t testing.TB, n int) *Nodes {
 	return nodes
 }
 
-// New starts n nodes on free ports of 127.0.0.1. The caller closes them.
+// miniredis returns a script's numbers as int, and ours are times in microseconds.
+var errNeeds64Bits = errors.New("redlocktest: embedded nodes need a 64-bit program: " +
+	"build for amd64 or arm64, or use real servers")
+
+// New starts n nodes on free ports of 127.0.0.1. The caller closes them. It fails in a 32-bit
+// program.
 func New(n int) (*Nodes, error) {
 	if n < 1 {
 		return nil, fmt.Errorf("redlocktest: cannot start %d nodes: ask for at least one", n)
+	}
+	if strconv.IntSize < 64 {
+		return nil, errNeeds64Bits
 	}
 	nodes := &Nodes{started: time.Now()}
 	for range n {

@@ -1,10 +1,8 @@
 package redlocktest
 
 import (
-	"errors"
 	"io"
 	"net"
-	"syscall"
 	"testing"
 	"time"
 
@@ -87,7 +85,7 @@ func TestTheProxyRefuses(t *testing.T) {
 	p, _ := startProxy(t)
 	require.NoError(t, p.Refuse(true))
 	_, err := net.Dial("tcp", p.Addr())
-	require.True(t, errors.Is(err, syscall.ECONNREFUSED), "got %v", err)
+	require.ErrorIs(t, err, connectionRefused())
 	require.NoError(t, p.Refuse(false))
 	require.NoError(t, p.Refuse(false), "twice")
 	require.NoError(t, bare(t, p.Addr()).Ping(testContext(t)).Err())

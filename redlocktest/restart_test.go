@@ -1,9 +1,7 @@
 package redlocktest
 
 import (
-	"errors"
 	"net"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,7 +16,7 @@ func TestAStoppedNodeRefusesAndForgets(t *testing.T) {
 	n.Stop()
 	c.requireCut()
 	_, err := net.Dial("tcp", n.Addr())
-	require.True(t, errors.Is(err, syscall.ECONNREFUSED), "got %v", err)
+	require.ErrorIs(t, err, connectionRefused())
 	require.Nil(t, n.Keys())
 	require.Empty(t, n.RunID())
 	n.Stop()

@@ -143,9 +143,7 @@ func TestAClockRunsAtItsRate(t *testing.T) {
 		require.Equal(t, 1250*time.Microsecond, n.TTL("k"))
 		time.Sleep(time.Millisecond)
 		require.Equal(t, NoKey, n.TTL("k"))
-		server, err := client.Time(t.Context()).Result()
-		require.NoError(t, err)
-		require.Equal(t, time.Hour+10*time.Second, server.Sub(begin))
+		require.Equal(t, time.Hour+10*time.Second, n.Now().Sub(begin))
 		n.ClockRate(0)
 		time.Sleep(time.Second)
 		require.Equal(t, time.Hour+11*time.Second, n.Now().Sub(begin), "it keeps what it gained")
@@ -155,5 +153,10 @@ func TestAClockRunsAtItsRate(t *testing.T) {
 		n.ClockRate(-5)
 		time.Sleep(time.Second)
 		require.Equal(t, time.Hour+12*time.Second+time.Millisecond, n.Now().Sub(begin), "it never goes back")
+
+		// On Windows, each command of go-redis takes some microseconds of virtual time.
+		server, err := client.Time(t.Context()).Result()
+		require.NoError(t, err)
+		require.WithinDuration(t, n.Now(), server, time.Microsecond)
 	})
 }
