@@ -3,8 +3,7 @@
 #
 #   REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$(./fetch.sh trixie valkey-server) go test ./suites/scripts
 #
-# It needs apt, and changes nothing in the system. The mirror is this machine's own, or DEBIAN_MIRROR. What was fetched stays in bin/; delete it
-# there to get a newer one. The exit code is 3 if the mirror no longer has that release or its packages.
+# What was fetched stays in bin/; delete it there to get a newer one. unpack.sh says what is needed, and what the exit code 3 means.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 suite=$1 package=$2
@@ -14,33 +13,11 @@ if [ -x "$to/redis-server" ]; then
     exit 0
 fi
 
-# 1. Download the package and all that it depends on, with lists and a state of their own: as if nothing was installed.
-mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep -m 1 '/debian/$' || true)}
-if [ -z "$mirror" ]; then
-    echo "this machine's apt has no Debian mirror: set DEBIAN_MIRROR to the URL of one" >&2
-    exit 1
-fi
+# 1. Download the package and all that it depends on.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$work"/{lists,archives}/partial "$work"/{all,packed/bin,packed/lib}
-touch "$work/status"
-echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$work/sources.list"
-cat >"$work/apt.conf" <<END
-Dir::Etc { SourceList "$work/sources.list"; SourceParts "-"; };
-Dir::State "$work";
-Dir::State::Status "$work/status";
-Dir::Cache "$work";
-APT { Sandbox::User "root"; Install-Recommends "0"; };
-Acquire { Languages "none"; IndexTargets::deb::DEP-11::DefaultEnabled "0"; };
-END
-export APT_CONFIG=$work/apt.conf
-export LC_ALL=C
-if ! { apt-get update -q && apt-get install -qq --download-only "$package"; } >"$work/log" 2>&1; then
-    cat "$work/log" >&2
-    if grep -qE '  (404|410)  ' "$work/log"; then exit 3; fi
-    exit 1
-fi
-for archive in "$work"/archives/*.deb; do dpkg-deb -x "$archive" "$work/all"; done
+mkdir -p "$work"/packed/{bin,lib}
+integration/unpack.sh "$work/all" "$suite" "$package"
 
 # 2. Keep the binary, its libraries and their loader. The binary's name decides what it does.
 loader=$(find "$work/all" -path '*/lib/*' -name 'ld-linux*' -print -quit)
