@@ -37,11 +37,15 @@ func TestANewPoolLocksOnceSlowDNSHasAnswered(t *testing.T) {
 	}
 }
 
-func TestAFirstTryLockOutlastsASilentNameServer(t *testing.T) {
+func TestAFirstTryLockAndCheckOutlastASilentNameServer(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var w uplink
 		w.setLookup(silentNameServer)
-		mustTryLock(t, w.pool(t, ps), "a")
+		p := w.pool(t, ps)
+		mustTryLock(t, p, "a")
+		health, err := p.Check(bg)
+		require.NoError(t, err)
+		require.Empty(t, health.Nodes[0].Problem)
 	})
 }
 
@@ -55,6 +59,8 @@ func TestACallThatEndsDuringALookupNamesDNS(t *testing.T) {
 		require.ErrorContains(t, unlocked(p.TryLock(bg, "a")), "DNS lookup")
 		require.ErrorContains(t, unlocked(w.pool(t, ps).TryLock(timeout(t, time.Second), "a")), "DNS lookup")
 		require.ErrorContains(t, unlocked(w.pool(t, ps).Lock(timeout(t, time.Second), "a")), "DNS lookup")
+		_, err := p.Inspect(timeout(t, time.Second), "a")
+		require.ErrorContains(t, err, "DNS lookup")
 	})
 }
 
@@ -96,6 +102,15 @@ func TestErrorsNameDNSUntilItAnswersAgain(t *testing.T) {
 
 		w.setLookup(time.Millisecond)
 		require.NoError(t, unlocked(p.Lock(timeout(t, 4*time.Second), "a")))
+	})
+}
+
+func TestAHungLookupDoesNotHoldUpOneThatIsMerelySlow(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		var w uplink
+		w.setLookup(time.Hour)
+		time.AfterFunc(time.Second, func() { w.setLookup(700 * time.Millisecond) })
+		require.NoError(t, unlocked(w.pool(t, ps).Lock(timeout(t, 10*time.Second), "a")))
 	})
 }
 

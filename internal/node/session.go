@@ -36,22 +36,31 @@ type Session struct {
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
 	attempt := n.dialer.Start(dial.ForSession, n.sender.networkTrip())
 	defer attempt.Cancel()
-	late, cancel := overtime.WithTimeout(context.Background(), n.dialer.Timeout(), overtime.ForConnection)
-	defer cancel()
-	select {
-	case made := <-attempt.Done():
-		if made.Err != nil {
-			return nil, reason.Of(n.dialer.WhyFailed(made.Err))
+	for _, wait := range []time.Duration{n.dialer.Timeout(), secondNameServer} {
+		late, cancel := overtime.WithTimeout(context.Background(), wait, overtime.ForConnection)
+		defer cancel()
+		select {
+		case made := <-attempt.Done():
+			return n.sessionOf(made)
+		case <-ctx.Done():
+			return nil, n.whyConnecting(attempt)
+		case <-late.Done():
 		}
-		runID, _ := n.voters.Identify(n.index, made.Inspection)
-		return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
-			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout,
-			Guarded: n.voters.Guard > 0}, nil
-	case <-late.Done():
-		return nil, n.dialer.WhyLate(attempt)
-	case <-ctx.Done():
-		return nil, reasonConnecting
+		if !n.dialer.IsDNSSlow(attempt) {
+			break
+		}
 	}
+	return nil, n.dialer.WhyLate(attempt)
+}
+
+func (n *Node) sessionOf(made dial.Result) (*Session, error) {
+	if made.Err != nil {
+		return nil, reason.Of(n.dialer.WhyFailed(made.Err))
+	}
+	runID, _ := n.voters.Identify(n.index, made.Inspection)
+	return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
+		Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout,
+		Guarded: n.voters.Guard > 0}, nil
 }
 
 // Abort ends what the session is doing. Any goroutine may call it.

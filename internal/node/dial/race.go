@@ -64,12 +64,18 @@ func (r *race) run() {
 
 // tryBeside makes tries while the patient one is stuck.
 func (r *race) tryBeside() {
-	backoff := Backoff{Hurry: r.hurry}
+	backoff, began := Backoff{Hurry: r.hurry}, r.clock.Mono()
 	for r.ctx.Err() == nil && r.chosen.Load() == nil {
 		now, next := r.clock.Mono(), time.After(r.every)
 		isStuck := !r.isDialing.Load() || r.patient.trace.IsWaiting()
 		if isStuck && now >= backoff.Due(now) {
-			result, chosen := r.tryBriefly()
+			// The patient try may hang in DNS beyond its dial timeout. The others then have to
+			// succeed on a slow network too, and use the time for which they would pause anyway.
+			patience := r.forConnect
+			if now.Sub(began) >= defaultDialTimeout {
+				patience = max(patience, backoff.Due(now).Sub(backoff.began))
+			}
+			result, chosen := r.tryBriefly(patience)
 			if chosen {
 				r.deliver(result)
 				return
@@ -84,11 +90,11 @@ func (r *race) tryBeside() {
 	}
 }
 
-// tryBriefly makes a try that is given up if it gets stuck, too.
-func (r *race) tryBriefly() (_ Result, chosen bool) {
+// tryBriefly makes a try that is given up if it waits so long for DNS or TCP.
+func (r *race) tryBriefly(patience time.Duration) (_ Result, chosen bool) {
 	t := r.newTry()
 	defer t.cancel()
-	t.trace.OnStuck = func() { t.endUnlessChosen() }
+	t.trace.Patience, t.trace.OnStuck = patience, func() { t.endUnlessChosen() }
 	r.beside.Store(t)
 	result := r.connect(t)
 	return result, t.endUnlessChosen()

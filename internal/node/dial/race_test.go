@@ -59,7 +59,7 @@ func TestThePausesGrowWhileDNSDoesNotAnswer(t *testing.T) {
 		began := time.Now()
 		require.ErrorAs(t, connectWith(opts), new(*net.DNSError))
 		require.Equal(t, defaultDialTimeout+dialtrace.LongestDNS, time.Since(began))
-		require.InDelta(t, 26, lookups.Load(), 7, "lookups of one dial")
+		require.InDelta(t, 25, lookups.Load(), 7, "lookups of one dial")
 	})
 }
 
