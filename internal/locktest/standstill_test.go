@@ -73,6 +73,20 @@ func TestADialThatRanOutDuringAStandstillFailsNoCall(t *testing.T) {
 	})
 }
 
+func TestAStandstillJustAfterACallWithoutDNSFailsNoOtherCall(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		markFounded(t, ps, nil)
+		w, c := new(uplink), new(Clock)
+		node := &redis.Options{Addr: ps[0].Name, Dialer: w.to(ps[0].Dial), DialTimeout: 5100 * time.Millisecond}
+		p := fakepool.StartPool(t, New, []*redis.Options{node}, c, WithLogger(nil))
+		w.setLookup(time.Hour)
+		require.ErrorIs(t, unlocked(p.TryLock(bg, "a")), ErrNoQuorum)
+		w.setLookup(time.Millisecond)
+		c.Suspend(7*time.Second, ps)
+		require.NoError(t, unlocked(p.TryLock(bg, "a")), "the first call has given up before its node")
+	})
+}
+
 func TestAProcessThatNeverStandsStillFailsAtOnceInAnOutage(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithLogger(nil))

@@ -81,7 +81,9 @@ func (s *Set) connect(ctx context.Context, stop <-chan struct{}) {
 	opened := s.Voters.Gate.Opened()
 	for _, patience := range [...]func() time.Duration{
 		func() time.Duration { return s.timeout },
-		func() time.Duration { return s.DialTimeout },
+		// This must outlast Node.dialIsSlow: after a standstill, the gate does not shut again for
+		// a node that still counts as connecting.
+		func() time.Duration { return s.DialTimeout + secondNameServer },
 		// Neither recovery nor replicas hurry for a short dial timeout.
 		s.Voters.Gate.RecoveryTimeout,
 		s.Voters.Gate.ReplicaTimeout,
