@@ -87,7 +87,7 @@ if a majority of the nodes grants it.
 
 To try it without Redis, run "redlock drill". For tab completion in bash, zsh,
 fish or powershell, see "redlock completion --help".`,
-		Version: version(),
+		Version: Version(),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return nil
@@ -115,8 +115,8 @@ fish or powershell, see "redlock completion --help".`,
 	return root
 }
 
-// version returns the version of the module that was built.
-func version() string {
+// Version returns the version of the module that was built.
+func Version() string {
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
 		return info.Main.Version
 	}

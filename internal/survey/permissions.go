@@ -11,6 +11,9 @@ import (
 
 // This file turns the refusals of an ACL into the rules that ACL SETUSER has to add.
 
+// LacksPermissions begins each problem or advice that lists such rules.
+const LacksPermissions = "its user lacks ACL permissions"
+
 // rule is a pattern of keys or channels that our user needs. The zero value is one that it has.
 type rule struct {
 	pattern string
@@ -69,7 +72,7 @@ func lacking(cmds []redis.Cmder, access rule, effect string) error {
 	if effect != "" {
 		effect = ", so " + effect
 	}
-	return reason.Text("its user lacks ACL permissions" + effect + ": grant it " + strings.Join(rules, " "))
+	return reason.Text(LacksPermissions + effect + ": grant it " + strings.Join(rules, " "))
 }
 
 func aclName(cmd redis.Cmder) string {

@@ -49,7 +49,7 @@ type Promise struct {
 	Kept bool
 }
 
-// Fact is a number with its name.
+// Fact is a number or a short text, with its name.
 type Fact struct{ Name, Value string }
 
 // Window is a time to draw larger, on the history's clock.
@@ -62,6 +62,15 @@ type Window struct {
 type Section struct {
 	History *redlocktest.History
 	Options Options
+}
+
+// Page is a page about several histories, one below the other. All fields are optional.
+type Page struct {
+	Title    string   // the heading
+	Text     string   // a sentence below it
+	Facts    []Fact   // what the verdict is about, such as the servers and the date
+	Warnings []string // what a reader of the verdict must not miss
+	Sections []Section
 }
 
 // Write writes a page about one history. It returns an error if w fails, or if the history's file
@@ -80,13 +89,13 @@ var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
 // page is the data of the template.
 type page struct {
-	Title, Text string
-	CSS         template.CSS
-	Several     bool
-	AllKept     bool
-	Unfinished  bool // at least one section is unfinished
-	Kept, All   int
-	Sections    []section
+	Page
+	CSS        template.CSS
+	Several    bool
+	AllKept    bool
+	Unfinished bool // at least one section is unfinished
+	Kept, All  int
+	Sections   []section // in place of those of Page
 }
 
 type section struct {
@@ -115,8 +124,13 @@ type name struct {
 
 // WriteAll writes a page about several histories, one below the other.
 func WriteAll(w io.Writer, title, text string, sections []Section) error {
-	p := page{Title: title, Text: text, CSS: template.CSS(css), Several: len(sections) > 1, AllKept: true}
-	for i, s := range sections {
+	return Page{Title: title, Text: text, Sections: sections}.Write(w)
+}
+
+// Write writes the page. It returns an error if w fails, or if a history's file cannot be read.
+func (in Page) Write(w io.Writer) error {
+	p := page{Page: in, CSS: template.CSS(css), Several: len(in.Sections) > 1, AllKept: true}
+	for i, s := range in.Sections {
 		sec, err := compose(fmt.Sprintf("s%d", i+1), s)
 		if err != nil {
 			return err

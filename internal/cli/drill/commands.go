@@ -78,8 +78,7 @@ func expand(text string, i int, addr string) string {
 }
 
 // run runs a command for node i. If it fails, the error has its output, without the passwords of
-// the nodes' URLs. If the drill is interrupted, run still waits for the command. Otherwise a slow
-// stop could come after the drill has started the node again.
+// the nodes' URLs. If the drill is interrupted, run still waits for the command.
 func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()

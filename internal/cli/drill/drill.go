@@ -4,6 +4,9 @@
 // clients and a nodeSet, and checks promises (checks.go). scenarios.go lists those that have a
 // name, and play.go runs them. A drill without a name plays the tour (scenarios_tour.go), whose
 // introduction and summary are in tour.go.
+//
+// On the user's nodes, a drill looks after the services that share the servers: services.go says
+// how, and pace.go when. evidence.go has what stands beside the verdict.
 package drill
 
 import (
@@ -15,6 +18,7 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const (
@@ -40,18 +44,21 @@ type drillOptions struct {
 	list        bool
 	ttl         time.Duration
 	commands    nodeCommands
-	allowOutage bool
-	settle      time.Duration
+	prefix      string        // the services' key prefix
 	failover    time.Duration // how long an old master of the user's nodes may go on
 	nodeTimeout time.Duration // 0: the library's default
 	report      string        // this file and the next two are written if not empty
 	json        string
 	history     string
 
-	log         *cli.Logger
-	settleGiven bool
-	nodesFile   *string          // nil without --nodes-file
-	opts        []redlock.Option // see CommandsWith
+	log       *cli.Logger
+	flags     *pflag.FlagSet
+	nodesFile *string          // nil without --nodes-file
+	opts      []redlock.Option // see CommandsWith
+
+	// These change while the drill runs.
+	pace     pace // also has --settle and --allow-outage
+	evidence *evidence
 }
 
 // Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
@@ -81,6 +88,12 @@ server of a cluster or under Sentinels. It skips what it cannot do, and says so.
 It ignores REDLOCK_NODES, so that it cannot reach production by accident.
 An ACL must allow its keys: ~lock:drill:*, or ~{*}lock:drill:* in a cluster.
 
+It first checks your services' --prefix as redlock doctor does, and shows the
+warnings with its verdict. If those services have a restart guard and exactly
+these nodes, it does what redlock ready does before and after it stops or fails
+over a server. Without their votes it stops nothing more, and is not finished.
+Otherwise it writes nothing under that prefix, and relies on --settle.
+
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,
 		Example: `  redlock drill
@@ -91,18 +104,19 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.names = args
-			o.settleGiven = cmd.Flags().Changed("settle")
 			if f := cmd.Flags().Lookup("nodes-file"); f.Changed {
 				path := f.Value.String()
 				o.nodesFile = &path
 			}
-			ctx, stop := cli.Interruptible()
+			ctx, out, stop := interruptible(stdout)
 			defer stop()
-			return o.run(ctx, stdout)
+			return o.run(ctx, out)
 		},
 	}
 	f := cmd.Flags()
+	o.flags = f
 	o.nodes.Register(f)
+	f.StringVar(&o.prefix, "prefix", cli.DefaultPrefix, "key prefix of the services on your nodes; the drill's own keys do not depend on it")
 	f.DurationVar(&o.ttl, "ttl", drillTTL, "the lock's TTL; a scenario takes about five times as long")
 	f.DurationVar(&o.nodeTimeout, "node-timeout", 0, "how long a node may take to answer, at most a quarter of the TTL "+
 		"(default 250ms, or 3s for a node that the quorum needs, within that limit)")
@@ -112,9 +126,10 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	f.StringVar(&o.commands.failover, "failover-cmd", "", "`COMMAND` that promotes a replica of one of your nodes, for the scenario failover")
 	f.DurationVar(&o.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, for the scenario failover")
 	f.DurationVar(&o.commands.timeout, "cmd-timeout", time.Minute, "how long each of these commands may take")
-	f.BoolVar(&o.allowOutage, "allow-outage", false, "allow scenarios that stop a majority of your nodes; all locks on them are lost")
-	f.DurationVar(&o.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "pause between starting one of your nodes and stopping the next: "+
-		"at least your services' restart delay (restart guard plus failover time)")
+	f.BoolVar(&o.pace.allowOutage, "allow-outage", false, "allow scenarios that stop a majority of your nodes, whose locks are all lost, "+
+		"and go on without your services' votes")
+	f.DurationVar(&o.pace.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "least pause after a restart or failover of one of your nodes, "+
+		"before the next: the longest restart delay (restart guard plus failover time) of your services")
 	f.StringVar(&o.report, "report", "", "write a web page with a picture of what happened to `FILE`")
 	f.StringVar(&o.history, "history", "", "write everything that happened to `FILE`, one JSON object on each line")
 	f.StringVar(&o.json, "json", "", "write the results to `FILE`")
@@ -130,7 +145,7 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if o.ttl < minDrillTTL || o.ttl > maxDrillTTL {
 		return cli.Usagef("--ttl %v: give a value from %v to %v", o.ttl, minDrillTTL, maxDrillTTL)
 	}
-	if o.settle < 0 || o.failover < 0 || o.commands.timeout <= 0 {
+	if o.pace.settle < 0 || o.failover < 0 || o.commands.timeout <= 0 {
 		return cli.Usagef("--settle, --failover and --cmd-timeout must not be negative")
 	}
 	if o.nodeTimeout != 0 && (o.nodeTimeout < time.Millisecond || o.nodeTimeout > o.ttl/4) {
@@ -147,6 +162,12 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if len(nodes.URLs) == 0 && !o.commands.isEmpty() {
 		return cli.Usagef("--stop-cmd, --start-cmd and --failover-cmd are for your own nodes: name them with --nodes or --nodes-file")
 	}
+	if len(nodes.URLs) == 0 && o.flags.Changed("prefix") {
+		return cli.Usagef("--prefix is for the services on your own nodes: name those with --nodes or --nodes-file")
+	}
+	if len(nodes.URLs) == 0 && !o.flags.Changed("settle") {
+		o.pace.settle = 0 // nobody else uses these nodes
+	}
 	if err := o.checkOutputs(nodes.TLS); err != nil {
 		return err
 	}
@@ -154,6 +175,7 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 		o.log.Warn(w)
 	}
 	logging.Disable() // go-redis would log every fault of the drill
+	o.evidence = newEvidence(o.ttl)
 	if len(o.names) == 0 {
 		if o.nodeTimeout != 0 {
 			return cli.Usagef("--node-timeout is for named scenarios")

@@ -11,11 +11,15 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// stop stops nodes, and prints that. It stops none while another node does not answer.
+// stop stops nodes, and prints that. It stops none while another node does not answer, or after an
+// interrupt.
 func (s *scenarioRun) stop(nodes ...int) error {
 	for _, i := range nodes {
 		if err := s.checkReachable(s.ctx); err != nil {
 			return fmt.Errorf("%w: repair it first, because the drill stops no other node meanwhile", err)
+		}
+		if s.ctx.Err() != nil {
+			return s.ctx.Err()
 		}
 		began := time.Now()
 		if err := s.showWhile("the node to stop", func() error { return s.stopNode(i) }); err != nil {
@@ -32,9 +36,10 @@ func (s *scenarioRun) stopNode(i int) error {
 	if len(s.stopped)+1 > s.maxStopped {
 		return fmt.Errorf("the scenario must not stop node %d: %d nodes are stopped, and it may stop %d at most", i+1, len(s.stopped), s.maxStopped)
 	}
+	s.pace.noteFault()
 	s.stopped[i] = true // even if the command fails, because it may have stopped the node
 	s.record(redlocktest.Fault, "stopped", i, nil)
-	return s.nodes.stop(s.ctx, i)
+	return s.nodes.stop(i)
 }
 
 // tookText says how long a command took, if that was noticeable.
@@ -69,7 +74,7 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 func (s *scenarioRun) start(nodes ...int) error {
 	for _, i := range nodes {
 		began := time.Now()
-		if err := s.showWhile("the node to start", func() error { return s.startNode(s.ctx, i) }); err != nil {
+		if err := s.showWhile("the node to start", func() error { return s.startNode(i) }); err != nil {
 			return err
 		}
 		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "it has no vote for a TTL, because it may have forgotten locks"+tookText(began))
@@ -78,8 +83,8 @@ func (s *scenarioRun) start(nodes ...int) error {
 }
 
 // startNode starts a stopped node, and records that.
-func (s *scenarioRun) startNode(ctx context.Context, i int) error {
-	if err := s.nodes.start(ctx, i); err != nil {
+func (s *scenarioRun) startNode(i int) error {
+	if err := s.nodes.start(i); err != nil {
 		return err
 	}
 	delete(s.stopped, i)
@@ -93,21 +98,20 @@ func (s *scenarioRun) startStopped() error {
 	if s.maxStopped == 0 {
 		return nil
 	}
-	ctx := context.WithoutCancel(s.ctx) // Ctrl-C must not leave nodes stopped
 	defer s.timeline.await("the stopped nodes to start", 0)()
 	var errs []error
 	for i := range s.nodes.Len() {
 		if !s.stopped[i] {
 			continue
 		}
-		if err := s.startNode(ctx, i); err != nil {
+		if err := s.startNode(i); err != nil {
 			s.timeline.event(time.Now(), red, "NOT STARTED", "node %d is still stopped: start it by hand", i+1)
 			errs = append(errs, fmt.Errorf("node %d (%s) is still stopped: %w", i+1, s.nodes.Addr(i), err))
 			continue
 		}
 		s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
 	}
-	if err := s.checkReachable(ctx); err != nil {
+	if err := s.checkReachable(context.WithoutCancel(s.ctx)); err != nil {
 		s.timeline.event(time.Now(), red, "NOT REACHABLE", "%v: if --stop-cmd has stopped it by mistake, start it by hand", err)
 		errs = append(errs, err)
 	}

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -76,13 +77,13 @@ func (o *drillOptions) write(outcomes []outcome) error {
 
 // writeReport writes one page with all scenarios.
 func (o *drillOptions) writeReport(outcomes []outcome) error {
-	var sections []report.Section
-	text := fmt.Sprintf("What a lock does while nodes fail. TTL %v. %s.", o.ttl, time.Now().Format("2 January 2006, 15:04"))
+	page := report.Page{Title: "redlock drill", Text: fmt.Sprintf("What a lock does while nodes fail. TTL %v.", o.ttl),
+		Facts: o.evidence.facts(), Warnings: o.evidence.Warnings}
 	for _, out := range outcomes {
 		if out.skipped != "" {
-			text += fmt.Sprintf(" Skipped %s (%s).", out.name, out.skipped)
+			page.Text += fmt.Sprintf(" Skipped %s (%s).", out.name, out.skipped)
 		}
-		if out.history == nil {
+		if out.history == nil && out.err == nil {
 			continue
 		}
 		opts := report.Options{Title: out.name, Text: out.text, Names: map[string]string{}, Err: out.violation}
@@ -95,13 +96,12 @@ func (o *drillOptions) writeReport(outcomes []outcome) error {
 		for _, r := range out.results {
 			opts.Promises = append(opts.Promises, report.Promise{Text: r.name + ": " + r.text, Kept: r.kept})
 		}
-		sections = append(sections, report.Section{History: out.history, Options: opts})
+		page.Sections = append(page.Sections, report.Section{History: cmp.Or(out.history, redlocktest.NewHistory()), Options: opts})
 	}
-	title := "redlock drill"
-	if len(sections) == 1 && len(o.names) > 0 {
-		title += ": " + sections[0].Options.Title
+	if len(page.Sections) == 1 && len(o.names) > 0 {
+		page.Title += ": " + page.Sections[0].Options.Title
 	}
-	return writeFile(o.report, func(w io.Writer) error { return report.WriteAll(w, title, text, sections) })
+	return writeFile(o.report, page.Write)
 }
 
 // writeFile creates a file with what write writes.
@@ -115,9 +115,12 @@ func writeFile(path string, write func(io.Writer) error) error {
 }
 
 func (o *drillOptions) writeJSON(outcomes []outcome) error {
+	total, _ := verdictOf(outcomes)
 	all := struct {
+		Verdict string `json:"verdict"`
+		*evidence
 		Scenarios []outcomeJSON `json:"scenarios"`
-	}{}
+	}{Verdict: strings.ToLower(string(total)), evidence: o.evidence}
 	for _, out := range outcomes {
 		all.Scenarios = append(all.Scenarios, jsonOf(out))
 	}

@@ -21,8 +21,9 @@ type nodeSet interface {
 	// master.
 	servers() int
 	unsupported(p capability) string // why these nodes do not have it; "" if they do
-	stop(ctx context.Context, i int) error
-	start(ctx context.Context, i int) error
+	// stop and start cannot be interrupted, or else a slow stop could come after the next start.
+	stop(i int) error
+	start(i int) error
 	deleteKeys(ctx context.Context, i int, keys ...string) error // or more than these keys
 	hasKey(ctx context.Context, i int, key string) (bool, error)
 	stepClock(i int, d time.Duration)
@@ -89,12 +90,12 @@ func (e *embeddedNodes) servers() int { return e.Len() }
 
 func (e *embeddedNodes) Target(i int) target.Target { return e.targets[i] }
 
-func (e *embeddedNodes) stop(_ context.Context, i int) error {
+func (e *embeddedNodes) stop(i int) error {
 	e.nodes.Node(i).Stop()
 	return nil
 }
 
-func (e *embeddedNodes) start(_ context.Context, i int) error { return e.nodes.Node(i).Restart() }
+func (e *embeddedNodes) start(i int) error { return e.nodes.Node(i).Restart() }
 
 func (e *embeddedNodes) deleteKeys(_ context.Context, i int, _ ...string) error {
 	e.nodes.Node(i).FlushAll()

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -56,16 +55,67 @@ func (o outcome) verdict() verdict {
 	return passed
 }
 
-// finish prints the last line, writes the files, and returns the error with the exit code.
-func (o *drillOptions) finish(ctx context.Context, line *timeline, outcomes []outcome, took time.Duration) error {
-	kept, all, verdicts, count := 0, 0, "", map[verdict]int{}
-	var failed error
+// verdictOf sums up all scenarios. unfinished is why the first of them was not finished.
+func verdictOf(outcomes []outcome) (all verdict, unfinished error) {
+	all = passed
 	for _, out := range outcomes {
-		count[out.verdict()]++
-		if out.err != nil && failed == nil {
-			failed = fmt.Errorf("%s: %w", out.name, out.err)
+		if out.err != nil && unfinished == nil {
+			unfinished = fmt.Errorf("%s: %w", out.name, out.err)
 		}
+		if v := out.verdict(); v == broken || v == incomplete && all == passed {
+			all = v
+		}
+	}
+	return all, unfinished
+}
+
+// finish prints the evidence and the last line, writes the files, and returns the error with the
+// exit code.
+func (o *drillOptions) finish(line *timeline, outcomes []outcome, took time.Duration, interrupted bool) error {
+	o.conclude(line)
+	total, unfinished := verdictOf(outcomes)
+	printSummary(line, total, outcomes, took)
+	if err := o.write(outcomes); err != nil {
+		return err
+	}
+	exit := func(code int, text string) error {
+		if advice := o.advice(); advice != "" { // stdout may have ended with the interrupt
+			text += "; " + advice
+		}
+		return cli.Exitf(code, "%s", text)
+	}
+	switch {
+	case interrupted && unfinished != nil && !errors.Is(unfinished, errInterrupted):
+		return exit(cli.ExitInterrupted, "the drill was interrupted; "+oneLine(unfinished))
+	case interrupted && o.commands.start != "":
+		return exit(cli.ExitInterrupted, "the drill was interrupted; it has started all nodes that it stopped")
+	case interrupted:
+		return exit(cli.ExitInterrupted, "the drill was interrupted")
+	case total == broken && unfinished != nil:
+		return exit(cli.ExitFailed, "a promise was broken, and the drill was not finished: "+oneLine(unfinished))
+	case total == broken:
+		return &cli.ExitError{Code: cli.ExitFailed}
+	case unfinished != nil:
+		return exit(cli.ExitIncomplete, "the drill was not finished: "+oneLine(unfinished))
+	}
+	return nil
+}
+
+// conclude completes the evidence, and prints it above the verdict.
+func (o *drillOptions) conclude(line *timeline) {
+	o.evidence.addFaults(&o.pace, o.advice())
+	fmt.Fprintln(line.w)
+	o.evidence.print(line, o.evidence.facts())
+}
+
+// printSummary prints the drill's last line.
+func printSummary(line *timeline, total verdict, outcomes []outcome, took time.Duration) {
+	kept, all, played, verdicts := 0, 0, 0, ""
+	for _, out := range outcomes {
 		verdicts += " " + out.name + "=" + string(out.verdict())
+		if out.verdict() != skipped {
+			played++
+		}
 		for _, r := range out.results {
 			all++
 			if r.kept {
@@ -73,35 +123,12 @@ func (o *drillOptions) finish(ctx context.Context, line *timeline, outcomes []ou
 			}
 		}
 	}
-	interrupted := ctx.Err() != nil
-	total, style := "PASS", green
-	switch {
-	case count[broken] > 0:
-		total, style = "FAIL", red
-	case failed != nil, interrupted:
-		total, style = "INCOMPLETE", red
+	style := red
+	if total == passed {
+		style = green
 	}
-	fmt.Fprintln(line.w)
 	line.text(style, "%s %d of %d promises kept, %d of %d scenarios run, in %.1f s:%s",
-		total, kept, all, len(outcomes)-count[skipped], len(outcomes), took.Seconds(), verdicts)
-	if err := o.write(outcomes); err != nil {
-		return err
-	}
-	switch {
-	case interrupted && failed != nil && !errors.Is(failed, context.Canceled):
-		return cli.Exitf(cli.ExitInterrupted, "the drill was interrupted; %s", oneLine(failed))
-	case interrupted && o.commands.start != "":
-		return cli.Exitf(cli.ExitInterrupted, "the drill was interrupted; it has started all nodes that it stopped")
-	case interrupted:
-		return cli.Exitf(cli.ExitInterrupted, "the drill was interrupted")
-	case count[broken] > 0 && failed != nil:
-		return cli.Exitf(cli.ExitFailed, "a promise was broken, and the drill was not finished: %s", oneLine(failed))
-	case count[broken] > 0:
-		return &cli.ExitError{Code: cli.ExitFailed}
-	case failed != nil:
-		return cli.Exitf(cli.ExitIncomplete, "the drill was not finished: %s", oneLine(failed))
-	}
-	return nil
+		strings.ToUpper(string(total)), kept, all, played, len(outcomes), took.Seconds(), verdicts)
 }
 
 // oneLine returns an error's text on one line.

@@ -1,13 +1,13 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,29 +21,24 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 	if err != nil {
 		return err
 	}
+	line := newTimeline(w, o.log)
 	if len(nodes.URLs) > 0 {
-		// The probe has the slots of failover.
-		probe, err := openUserNodes(ctx, nodes, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.allowOutage)
-		if err != nil {
+		if err := o.prepare(ctx, line, nodes, chosen, all); err != nil {
 			return err
 		}
-		defer probe.Close()
-		if err := checkPossible(chosen, probe, all); err != nil {
-			return err
-		}
-	} else if !o.settleGiven {
-		o.settle = 0 // nobody else uses these nodes
 	}
+	o.evidence.print(line, o.evidence.subject())
 	dir, err := os.MkdirTemp("", "redlock-drill")
 	if err != nil {
 		return cli.Exitf(cli.ExitIncomplete, "%v", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 
-	line, began := newTimeline(w, o.log), time.Now()
+	began := time.Now()
 	var outcomes []outcome
 	for i, sc := range chosen {
 		if ctx.Err() != nil {
+			outcomes = append(outcomes, outcome{name: sc.name, text: sc.text, err: errInterrupted})
 			break
 		}
 		if i > 0 {
@@ -51,7 +46,7 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 		}
 		line.text(bold, "%d of %d: %s: %s", i+1, len(chosen), sc.name, sc.text)
 		line.start = time.Now()
-		out := o.play(ctx, line, sc, nodes, filepath.Join(dir, sc.name+".jsonl"), i > 0)
+		out := o.play(ctx, line, sc, nodes, filepath.Join(dir, sc.name+".jsonl"))
 		outcomes = append(outcomes, out)
 		if out.err != nil && out.skipped == "" {
 			break
@@ -60,39 +55,77 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 	for _, sc := range chosen[len(outcomes):] {
 		outcomes = append(outcomes, outcome{name: sc.name, text: sc.text, skipped: "the scenario before it was not finished"})
 	}
-	return o.finish(ctx, line, outcomes, time.Since(began))
+	return o.finish(line, outcomes, time.Since(began), ctx.Err() != nil)
 }
 
-// checkPossible returns an error if a scenario that the user named cannot run, because a pipeline
-// must not take that for a success. With "all", one possible scenario is enough.
-func checkPossible(chosen []scenario, f nodeSet, all bool) error {
-	possible := false
+// prepare checks that the scenarios can run on the user's nodes, and surveys these.
+func (o *drillOptions) prepare(ctx context.Context, line *timeline, list cli.NodeList, chosen []scenario, all bool) error {
+	// The probe has the slots of failover.
+	probe, err := openUserNodes(ctx, list, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.pace.allowOutage)
+	if err != nil {
+		return err
+	}
+	defer probe.Close()
+	if _, err := o.possible(chosen, probe, all); err != nil { // wrong arguments wait for no node
+		return err
+	}
+	if o.pace.services, err = o.surveyServices(ctx, line, list); err != nil {
+		return err
+	}
+	planned, err := o.possible(chosen, probe, all)
+	if err == nil {
+		o.evidence.setUserNodes(probe.describe(ctx), &o.pace, planned)
+	}
+	return err
+}
+
+// possible returns the scenarios that can run. It returns an error if one that the user has named
+// cannot, because a pipeline must not take that for a success. With "all", one is enough.
+func (o *drillOptions) possible(chosen []scenario, f *userNodes, all bool) (can []scenario, _ error) {
 	for _, sc := range chosen {
-		why := sc.skipReason(f)
-		possible = possible || why == ""
-		if why != "" && !all {
-			return cli.Usagef("%s: %s", sc.name, why)
-		}
-		if _, isUsers := f.(*userNodes); isUsers && why == "" && len(sc.needs) > 0 && !hasShell() {
-			return cli.Usagef("%s: the drill runs your commands with sh, which is not in PATH: "+
+		switch why := o.skipReason(sc, f); {
+		case why != "" && !all:
+			return nil, cli.Usagef("%s: %s", sc.name, why)
+		case why != "":
+		case sc.disturbsServers() && !hasShell():
+			return nil, cli.Usagef("%s: the drill runs your commands with sh, which is not in PATH: "+
 				"add it, or on Windows use Git Bash", sc.name)
+		default:
+			can = append(can, sc)
 		}
 	}
-	if !possible {
-		return cli.Usagef("no scenario can run on these nodes: %s", chosen[0].skipReason(f))
+	if can == nil {
+		return nil, cli.Usagef("no scenario can run on these nodes: %s", o.skipReason(chosen[0], f))
 	}
-	return nil
+	return can, nil
+}
+
+// skipReason returns why a scenario cannot run on these nodes and beside their services; "" if it
+// can.
+func (o *drillOptions) skipReason(sc scenario, f nodeSet) string {
+	return cmp.Or(sc.skipReason(f), o.pace.refusal(sc))
+}
+
+// surveyServices finds out who else uses the user's nodes.
+func (o *drillOptions) surveyServices(ctx context.Context, line *timeline, list cli.NodeList) (*services, error) {
+	defer line.await("the nodes to answer", 0)()
+	list.Prefix = o.prefix
+	v, err := surveyServices(ctx, list, o.failover, o.nodeTimeout)
+	if ctx.Err() != nil {
+		return nil, cli.ExitWith(cli.ExitInterrupted, errInterrupted)
+	}
+	return v, err
 }
 
 // play runs one named scenario, with its own clients. Without --nodes it also starts its own nodes.
-func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, nodes cli.NodeList, path string, again bool) (out outcome) {
+func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, nodes cli.NodeList, path string) (out outcome) {
 	out = outcome{name: sc.name, text: sc.text}
 	began := time.Now()
 	defer func() { out.took = time.Since(began) }()
 
 	// 1. Reach the nodes, or start them.
 	space := keyspace{Guard: o.ttl}
-	if slices.Contains(sc.needs, canFailOver) {
+	if sc.failsOver() {
 		if space.Failover = o.failover; len(nodes.URLs) == 0 {
 			space.Failover = o.ttl / 3 // we demote the old master ourselves
 		}
@@ -103,7 +136,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 		return out
 	}
 	defer f.Close()
-	if out.skipped = sc.skipReason(f); out.skipped != "" {
+	if out.skipped = o.skipReason(sc, f); out.skipped != "" {
 		line.text(plain, "%*s  skipped: %s", timeWidth, "", out.skipped)
 		return out
 	}
@@ -116,14 +149,10 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 		return out
 	}
 	defer func() { _ = history.Close() }()
-	s := newScenarioRun(ctx, line, f, o.ttl, o.settle, history, path)
+	s := newScenarioRun(ctx, line, f, o.ttl, &o.pace, history, path)
 	s.opts, s.keyspace.Failover = o.opts, space.Failover
 	s.nodeTimeout = nodeTimeout(o.nodeTimeout)
 	s.printIntro(sc)
-	if again && sc.maxStopped != nil && s.settle > 0 {
-		line.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that all nodes have their votes for other locks, too")
-		s.showFor("--settle to pass", s.settle)
-	}
 	finished, err := s.run(sc)
 	if finished {
 		s.checkClean()
@@ -132,7 +161,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 
 	// 3. Check the history.
 	out.history, out.err = redlocktest.ReadHistory(path)
-	out.err = errors.Join(err, out.err, ctx.Err())
+	out.err = errors.Join(err, out.err)
 	// Without a lock there is nothing to check.
 	if out.history != nil && ctx.Err() == nil && out.history.Summary().Acquired > 0 {
 		out.violation = s.checkHistory(out.history)
@@ -142,6 +171,14 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 		s.reportBusyMachine(out.history)
 	}
 	s.printPromises()
+
+	// 4. Leave the servers as the services need them.
+	if sc.disturbsServers() && o.pace.recovering {
+		out.err = cmp.Or(out.err, s.afterFault())
+	}
+	if ctx.Err() != nil && (out.err == nil || errors.Is(out.err, ctx.Err())) {
+		out.err = errInterrupted
+	}
 	return out
 }
 
@@ -151,17 +188,25 @@ func (o *drillOptions) openNodes(ctx context.Context, list cli.NodeList, space k
 	if len(list.URLs) == 0 {
 		return startEmbedded()
 	}
-	return openUserNodes(ctx, list, space, o.commands, o.allowOutage)
+	return openUserNodes(ctx, list, space, o.commands, o.pace.allowOutage)
 }
 
 // run plays a scenario, and starts the nodes that it has left stopped. It returns whether the
-// scenario came to its end. If a broken promise ended it early, that is no error.
+// scenario came to its end. If a broken promise or an interrupt ended it early, that is no error.
 func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	if sc.maxStopped != nil {
 		s.maxStopped = sc.maxStopped(s.nodes.Len())
 	}
-	err = sc.run(s)
-	startErr := s.startStopped()
+	var startErr error
+	func() {
+		defer func() { startErr = s.startStopped() }() // also after a panic
+		if sc.disturbsServers() {
+			err = s.beforeFault()
+		}
+		if err == nil {
+			err = sc.run(s)
+		}
+	}()
 	switch { // if both errors have the same cause, keep the longer one
 	case err == nil || startErr == nil:
 	case strings.Contains(startErr.Error(), err.Error()):
@@ -169,7 +214,7 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	case strings.Contains(err.Error(), startErr.Error()):
 		startErr = nil
 	}
-	if errors.Is(err, errEnded) {
+	if errors.Is(err, errEnded) || errors.Is(err, context.Canceled) {
 		return false, startErr
 	}
 	err = errors.Join(err, startErr)
@@ -178,15 +223,15 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 
 // printIntro prints the settings, the expected duration and the columns' names.
 func (s *scenarioRun) printIntro(sc scenario) {
-	about := ""
-	if t := sc.estimate(s.nodes.Len(), s.ttl, s.settle) + s.keyspace.Failover; t > 0 {
-		about = fmt.Sprintf("; takes about %d s", int(t.Seconds()))
+	takes := sc.estimate(s.nodes.Len(), s.ttl, s.pace.pause()) + s.keyspace.Failover
+	if sc.disturbsServers() {
+		takes += s.pace.recoveryTime()
 	}
 	nodes := fmt.Sprintf("%d nodes, a quorum of %d", s.nodes.Len(), s.majority())
 	if s.nodes.Len() == 1 {
 		nodes = "one node"
 	}
-	s.timeline.text(dim, "%*s  %s; TTL %v%s", timeWidth, "", nodes, s.ttl, about)
+	s.timeline.text(dim, "%*s  %s; TTL %v; takes about %d s", timeWidth, "", nodes, s.ttl, int(takes.Seconds()))
 	s.printSharing()
 	s.timeline.header("seconds", "what", "what the lock says")
 }

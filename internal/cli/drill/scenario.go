@@ -19,7 +19,7 @@ type scenarioRun struct {
 	nodes       nodeSet
 	ttl         time.Duration
 	nodeTimeout nodeTimeout
-	settle      time.Duration // how long to wait after starting a node, before stopping the next
+	pace        *pace
 	history     *redlocktest.History
 	path        string // of the history's file; the paused holder opens it, too
 	keyspace    keyspace
@@ -50,8 +50,8 @@ type clientEvent struct {
 var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
-func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl, settle time.Duration, h *redlocktest.History, path string) *scenarioRun {
-	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, settle: settle, history: h, path: path, resource: newResource(),
+func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl time.Duration, p *pace, h *redlocktest.History, path string) *scenarioRun {
+	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, pace: p, history: h, path: path, resource: newResource(),
 		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]string{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
 		timeline: line, names: shortNames(addresses(f))}
 }

@@ -22,8 +22,16 @@ type scenario struct {
 	run           func(s *scenarioRun) error
 }
 
-// estimator returns about how long a scenario takes, without the user's commands.
-type estimator func(n int, ttl, settle time.Duration) time.Duration
+func (sc scenario) failsOver() bool { return slices.Contains(sc.needs, canFailOver) }
+
+// disturbsServers returns whether the scenario's faults reach other clients than the drill's.
+func (sc scenario) disturbsServers() bool {
+	return sc.failsOver() || slices.Contains(sc.needs, canStop)
+}
+
+// estimator returns about how long a scenario takes, without the user's commands. pause is the time
+// between two faults of servers.
+type estimator func(n int, ttl, pause time.Duration) time.Duration
 
 func one(int) int          { return 1 }
 func minorityOf(n int) int { return n - majorityOf(n) }
@@ -33,32 +41,33 @@ func ttls(k int) estimator {
 }
 
 // scenarios can be selected by name. They are in the order of "all": the harmless ones come first.
+// Their texts must be true of any number of nodes, and of servers that keep their data.
 var scenarios = []scenario{
-	{name: "one-node", text: "one node crashes while a lock is held, and comes back empty", needs: []capability{canStop}, maxStopped: one,
+	{name: "one-node", text: "one node is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: one,
 		estimate: ttls(5), run: withContender(stopNodes(one))},
-	{name: "two-nodes", text: "as many nodes crash as may fail (two of five), and come back empty", needs: []capability{canStop}, maxStopped: minorityOf,
+	{name: "two-nodes", text: "the largest minority of the nodes is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: minorityOf,
 		estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
-	{name: "majority", text: "a majority crashes: the lock is lost by its deadline, and nobody gets it until the nodes are back",
+	{name: "majority", text: "a majority is stopped: the lock is lost by its deadline, and nobody gets it until the nodes are back",
 		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
-	{name: "restart", text: "a node restarts and forgets a lock: no other client may get the lock with its vote",
+	{name: "restart", text: "a node restarts and may forget a lock: no other client may get the lock with its vote",
 		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(6), run: withClients(forgetLock)},
 	{name: "rolling", text: "all nodes restart, one after the other, while a lock is held", needs: []capability{canStop}, maxStopped: one,
-		estimate: func(n int, ttl, settle time.Duration) time.Duration {
-			return time.Duration(2*n)*ttl + time.Duration(n-1)*settle
+		estimate: func(n int, ttl, pause time.Duration) time.Duration {
+			return time.Duration(2*n)*ttl + time.Duration(n-1)*pause
 		}, run: withContender(rolling)},
 	{name: "flush", text: "all nodes lose the drill's data, one after the other", estimate: func(n int, ttl, _ time.Duration) time.Duration { return time.Duration(2*n) * ttl },
 		run: withContender(flush)},
 	{name: "frozen-node", text: "a node hangs: it accepts connections, but answers nothing", estimate: ttls(4), run: withContender(frozenNode)},
 	{name: "frozen-majority", text: "a majority hangs until the lock has expired, and then executes all requests of that time",
 		singleNode: true, estimate: ttls(5), run: withContender(frozenMajority)},
-	{name: "slow-node", text: "two of five nodes answer late: locks are as fast as the others", estimate: ttls(3), run: withClients(slowNodes)},
+	{name: "slow-node", text: "the largest minority of the nodes answers late: locks are as fast as the others", estimate: ttls(3), run: withClients(slowNodes)},
 	{name: "partition", text: "the holder is cut off from a majority, the other client is not", singleNode: true,
 		estimate: ttls(5), run: withContender(partition)},
 	{name: "lost-reply", text: "nodes execute their requests, but the answers get lost", singleNode: true, estimate: ttls(4), run: withClients(lostReply)},
 	{name: "paused-holder", text: "the holder's process is paused (SIGSTOP) until its lock has expired, and then writes too late", pausesProcess: true,
 		singleNode: true, estimate: ttls(4), run: pausedHolder},
 	{name: "clock", text: "the clock of one node jumps an hour ahead, that of another an hour back", needs: []capability{canClock}, estimate: ttls(6), run: withContender(clocks)},
-	{name: "failover", text: "a replica that does not know a lock becomes the master: of one node in five, then of the only node",
+	{name: "failover", text: "a replica that may not know a held lock becomes a node's master",
 		needs: []capability{canFailOver}, singleNode: true, estimate: ttls(3), run: failover},
 	{name: "contend", text: "five clients compete for two locks while nodes hang, one after the other",
 		estimate: ttls(8), run: contend},

@@ -49,19 +49,21 @@ func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *co
 		if s.rejoins(i, a, b, lock) {
 			steady++
 		}
-		if i < n-1 && s.settle > 0 {
-			s.timeline.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that "+s.names.Replace(s.nodes.Addr(i))+" has its vote for other locks, too")
-			s.showFor("--settle to pass", s.settle)
-		}
 		if s.ctx.Err() != nil {
 			return s.ctx.Err()
 		}
-		if lock.Err() != nil { // the lock is lost, so the rest would show nothing
+		if lock.Err() != nil || i == n-1 { // without the lock, the rest would show nothing
 			break
+		}
+		if err := s.afterFault(); err != nil {
+			return err
+		}
+		if err := s.beforeFault(); err != nil {
+			return err
 		}
 	}
 	s.promise("vote-back", "each node gets its vote and the lock back, after about a TTL", steady == n)
-	s.promise("held", "the lock is held all the time, although each node has forgotten it once", lock.Check())
+	s.promise("held", "the lock is held all the time, although each node has restarted once", lock.Check())
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)
 	return nil

@@ -61,7 +61,7 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 	if lock.Err() != nil || !lock.Valid() {
 		return fmt.Errorf("the lock expired before the nodes were started: give a longer --ttl than %v", s.ttl)
 	}
-	s.timeline.event(time.Now(), plain, "now", "%d of %d nodes are empty, and client A has its lock for another %s", len(back), n, ms(time.Until(deadline)))
+	s.timeline.event(time.Now(), plain, "now", "%d of %d nodes have restarted, and client A has its lock for another %s", len(back), n, ms(time.Until(deadline)))
 	s.waitFor("the restart delay", s.patience()+s.ttl, func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
@@ -74,7 +74,7 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 	if !at.IsZero() {
 		s.timeline.event(at, green, "client B", "got the lock, %.0f ms after client A's had expired", milliseconds(at.Sub(deadline)))
 	}
-	s.promise("guarded", fmt.Sprintf("nobody gets the lock from nodes that have forgotten it, until it has expired (%d tries)", tries), at.IsZero() || at.After(deadline))
+	s.promise("guarded", fmt.Sprintf("nobody gets the lock from nodes that may have forgotten it, until it has expired (%d tries)", tries), at.IsZero() || at.After(deadline))
 	s.promise("recover", "after that the next client gets the lock, within about two TTLs", !at.IsZero())
 	s.step("repair", "the network")
 	repair()

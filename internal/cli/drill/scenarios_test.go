@@ -17,20 +17,20 @@ func TestMain(m *testing.M) { clitest.Main(m, Commands) }
 
 func TestABrokenPromiseFailsTheDrill(t *testing.T) {
 	played := outcome{name: "x", results: []result{{"a", "a", true}, {"b", "b", false}}}
-	o := drillOptions{}
-	err := o.finish(t.Context(), newTimeline(io.Discard, nil), []outcome{played, {name: "y", results: []result{{"c", "c", true}}}}, 0)
+	o := drillOptions{evidence: newEvidence(time.Second)}
+	err := o.finish(newTimeline(io.Discard, nil), []outcome{played, {name: "y", results: []result{{"c", "c", true}}}}, 0, false)
 	var exit *cli.ExitError
 	require.ErrorAs(t, err, &exit)
 	require.Equal(t, cli.ExitFailed, exit.Code)
 	played.results = played.results[:1]
-	require.NoError(t, o.finish(t.Context(), newTimeline(io.Discard, nil), []outcome{played}, 0))
+	require.NoError(t, o.finish(newTimeline(io.Discard, nil), []outcome{played}, 0, false))
 }
 
 func TestAScenarioStopsNoMoreNodesThanItMay(t *testing.T) {
 	f, err := startEmbedded()
 	require.NoError(t, err)
 	defer f.Close()
-	s := newScenarioRun(t.Context(), newTimeline(io.Discard, nil), f, time.Second, 0, redlocktest.NewHistory(), "")
+	s := newScenarioRun(t.Context(), newTimeline(io.Discard, nil), f, time.Second, &pace{}, redlocktest.NewHistory(), "")
 	s.maxStopped = 2
 	require.ErrorContains(t, s.stop(4, 3, 2), "may stop 2 at most")
 	require.Len(t, s.stopped, 2)
@@ -65,24 +65,26 @@ func TestBadInputOfADrillSaysWhatToDo(t *testing.T) {
 	nodes := "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"
 	both := func(c string) string { return "--stop-cmd|" + c + "|--start-cmd|" + c }
 	for args, want := range map[string]string{
-		"nonsense":                                           "redlock drill --list",
-		"drill":                                              "there is no scenario",
-		"tour":                                               "there is no scenario",
-		"one-node|--ttl|1ms":                                 "from 500ms to 1m0s",
-		"one-node|--node-timeout|1s":                         "a quarter of --ttl",
-		"one-node|--settle|-1s":                              "must not be negative",
-		"one-node|--report|none/such/page.html":              "--report: open none/such/page.html",
-		"one-node|" + both("x {node}"):                       "name them with --nodes or --nodes-file",
-		both("x {node}"):                                     "name them with --nodes or --nodes-file",
-		both("x {node}") + "|--nodes|" + nodes:               "are for named scenarios",
-		"one-node|--nodes|":                                  "the list of nodes is empty",
-		"one-node|--nodes|" + nodes:                          "give it --stop-cmd and --start-cmd",
-		"clock|--nodes|" + nodes:                             "run it without --nodes",
-		"failover|--nodes|" + nodes:                          "give it --failover-cmd",
-		"failover|--nodes|" + nodes + "|--failover-cmd|x":    "use {node}",
-		"flush|--nodes|127.0.0.1:1":                          "three nodes at least",
-		"majority|--nodes|" + nodes + "|" + both("x {node}"): "give --allow-outage",
-		"one-node|--nodes|" + nodes + "|--stop-cmd|x {node}": "give both",
+		"nonsense":                              "redlock drill --list",
+		"drill":                                 "there is no scenario",
+		"tour":                                  "there is no scenario",
+		"one-node|--ttl|1ms":                    "from 500ms to 1m0s",
+		"one-node|--node-timeout|1s":            "a quarter of --ttl",
+		"one-node|--settle|-1s":                 "must not be negative",
+		"one-node|--report|none/such/page.html": "--report: open none/such/page.html",
+		"one-node|" + both("x {node}"):          "name them with --nodes or --nodes-file",
+		both("x {node}"):                        "name them with --nodes or --nodes-file",
+		both("x {node}") + "|--nodes|" + nodes:  "are for named scenarios",
+		"one-node|--prefix|quorum:":             "name those with --nodes or --nodes-file",
+		"flush|--nodes|" + nodes + "|--prefix|" + strings.Repeat("x", 257): "--prefix: a prefix has at most 256 bytes",
+		"one-node|--nodes|":                                                       "the list of nodes is empty",
+		"one-node|--nodes|" + nodes:                                               "give it --stop-cmd and --start-cmd",
+		"clock|--nodes|" + nodes:                                                  "run it without --nodes",
+		"failover|--nodes|" + nodes:                                               "give it --failover-cmd",
+		"failover|--nodes|" + nodes + "|--failover-cmd|x":                         "use {node}",
+		"flush|--nodes|127.0.0.1:1":                                               "three nodes at least",
+		"majority|--nodes|" + nodes + "|" + both("x {node}"):                      "give --allow-outage",
+		"one-node|--nodes|" + nodes + "|--stop-cmd|x {node}":                      "give both",
 		"one-node|--nodes|" + nodes + "|" + both("systemctl stop redis"):          "use {node}",
 		"one-node|--nodes|unix:///a,unix:///b,unix:///c|" + both("{port}"):        "has a socket",
 		"one-node|--nodes|unix:///a;reboot,unix:///b,unix:///c|" + both("{addr}"): "a meaning in a shell",

@@ -261,7 +261,7 @@ func freezeNode(s *scenarioRun, i int) (thaw func()) {
 // restart starts stopped nodes, and returns whether that worked. It prints only a failure.
 func restart(s *scenarioRun, nodes ...int) bool {
 	for _, i := range nodes {
-		if err := s.startNode(s.ctx, i); err != nil {
+		if err := s.startNode(i); err != nil {
 			s.timeline.event(time.Now(), red, "no restart", "node %d: %v", i+1, err)
 			return false
 		}

@@ -19,7 +19,13 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, list cli.NodeLi
 		return err
 	}
 	defer nodes.Close()
-	s := newScenarioRun(ctx, line, nodes, o.ttl, 0, redlocktest.NewHistory(), "")
+	if users, real := nodes.(*userNodes); real {
+		if o.pace.services, err = o.surveyServices(ctx, line, list); err != nil {
+			return err
+		}
+		o.evidence.setUserNodes(users.describe(ctx), &o.pace, nil)
+	}
+	s := newScenarioRun(ctx, line, nodes, o.ttl, &o.pace, redlocktest.NewHistory(), "")
 	defer s.close()
 	s.opts = o.opts
 	sc := tourOn(nodes)
@@ -27,11 +33,13 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, list cli.NodeLi
 	s.printTourIntro()
 	switch _, err := s.run(sc); {
 	case ctx.Err() != nil:
-		return cli.Exitf(cli.ExitInterrupted, "the drill was interrupted")
+		return cli.ExitWith(cli.ExitInterrupted, errInterrupted)
 	case err != nil:
 		return cli.Exitf(cli.ExitIncomplete, "the drill was not finished: %s", oneLine(err))
 	}
 	out := outcome{name: sc.name, text: sc.text, took: time.Since(line.start), results: s.results, nodes: addresses(nodes), history: s.history}
+	s.printPromises()
+	o.conclude(line)
 	s.printTourSummary(out)
 	if err := o.write([]outcome{out}); err != nil {
 		return err
@@ -57,9 +65,8 @@ func (s *scenarioRun) printTourIntro() {
 	s.timeline.header("seconds", "what", "what the lock says")
 }
 
-// printTourSummary prints each promise, and then all of them on one line.
+// printTourSummary prints all promises on one line.
 func (s *scenarioRun) printTourSummary(out outcome) {
-	s.printPromises()
 	total, style, kept, verdicts := "PASS", green, 0, ""
 	for _, r := range out.results {
 		v := passed
@@ -70,6 +77,5 @@ func (s *scenarioRun) printTourSummary(out outcome) {
 		}
 		verdicts += " " + r.name + "=" + string(v)
 	}
-	fmt.Fprintln(s.timeline.w)
 	s.timeline.text(style, "%s %d of %d promises kept in %.1f s:%s", total, kept, len(out.results), out.took.Seconds(), verdicts)
 }

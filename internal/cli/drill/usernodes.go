@@ -5,11 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
 // userNodes belong to the user. Only the user's commands stop and start them. The drill reads and
@@ -40,7 +43,7 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 	if o.Nodes, err = cli.NewNodes(list); err != nil {
 		return nil, err
 	}
-	o.forPools, err = o.TargetsWith(func(given time.Duration, _ bool) time.Duration { return given })
+	o.forPools, err = o.TargetsWith(asGiven)
 	if err = cmp.Or(err, c.check(o)); err != nil {
 		o.Close()
 		return nil, err
@@ -53,6 +56,9 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 	}
 	return o, nil
 }
+
+// asGiven leaves a URL's dial timeout, or else the library's default, as a service would.
+func asGiven(dialTimeout time.Duration, _ bool) time.Duration { return dialTimeout }
 
 func (o *userNodes) Addr(i int) string          { return o.Targets[i].Name }
 func (o *userNodes) Target(i int) target.Target { return o.forPools[i] }
@@ -125,26 +131,26 @@ const (
 	stateInterval = 20 * time.Millisecond
 )
 
-func (o *userNodes) stop(ctx context.Context, i int) error {
+func (o *userNodes) stop(i int) error {
+	ctx := context.Background()
 	if err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i); err != nil {
 		return err
 	}
-	ok := poll(ctx, stateInterval, stateTimeout, func() bool { return o.ping(ctx, i) != nil })
-	if ok || ctx.Err() != nil {
-		return ctx.Err()
+	if poll(ctx, stateInterval, stateTimeout, func() bool { return o.ping(ctx, i) != nil }) {
+		return nil
 	}
 	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
 		"a supervisor has started the node again", i+1, o.Addr(i))
 }
 
-func (o *userNodes) start(ctx context.Context, i int) error {
+func (o *userNodes) start(i int) error {
+	ctx := context.Background()
 	if err := o.commands.run(ctx, "--start-cmd", o.commands.start, o, i); err != nil {
 		return err
 	}
 	var last error
-	ok := poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil })
-	if ok || ctx.Err() != nil {
-		return ctx.Err()
+	if poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
+		return nil
 	}
 	return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
 }
@@ -158,6 +164,33 @@ func (o *userNodes) ping(ctx context.Context, i int) error {
 		return err
 	}
 	return nil
+}
+
+// describe asks all nodes at once which servers they are. It leaves out what it cannot find out.
+func (o *userNodes) describe(ctx context.Context) []drilledNode {
+	nodes := make([]drilledNode, o.Len())
+	var all sync.WaitGroup
+	for i, c := range o.Clients {
+		all.Go(func() {
+			nodes[i] = drilledNode{Name: o.Addr(i), Version: serverinfo.Summarize(c.Info(ctx, "server").Val()).Version}
+			if o.follows(i) {
+				nodes[i].Master, _ = o.serverAddr(ctx, i)
+			}
+		})
+	}
+	all.Wait()
+	return nodes
+}
+
+// lastStart returns when the youngest server was started; the zero time if none says.
+func (o *userNodes) lastStart(ctx context.Context) (last time.Time) {
+	for _, c := range o.Clients {
+		seconds, err := strconv.Atoi(c.InfoMap(ctx, "server").Item("Server", "uptime_in_seconds"))
+		if at := time.Now().Add(-time.Duration(max(0, seconds)) * time.Second); err == nil && at.After(last) {
+			last = at
+		}
+	}
+	return last
 }
 
 // poll returns whether done returns true in time, and before ctx ends.

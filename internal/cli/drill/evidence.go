@@ -1,0 +1,148 @@
+package drill
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/redlocktest/report"
+)
+
+// evidence says what a verdict is about, and where it ends. The terminal, the page and the JSON all
+// show it. No part of it has a password.
+type evidence struct {
+	Version    string        `json:"version"`
+	Began      time.Time     `json:"began"`
+	TTL        float64       `json:"ttl_seconds"`
+	Embedded   bool          `json:"embedded"`
+	Nodes      []drilledNode `json:"nodes,omitempty"`    // the user's
+	Services   *servicesJSON `json:"services,omitempty"` // on the user's nodes
+	NotCovered []string      `json:"not_covered"`
+	Warnings   []string      `json:"warnings,omitempty"`
+}
+
+// drilledNode is one of the user's nodes, as it was before the first fault.
+type drilledNode struct {
+	Name    string `json:"name"`
+	Master  string `json:"master,omitempty"`  // its address, if a cluster or Sentinels name it
+	Version string `json:"version,omitempty"` // of the server
+}
+
+type servicesJSON struct {
+	Prefix string       `json:"prefix"`
+	Kind   servicesKind `json:"kind"`
+	Text   string       `json:"text"`
+}
+
+// newEvidence returns the evidence of a drill on embedded nodes.
+func newEvidence(ttl time.Duration) *evidence {
+	limit := "your servers: only --nodes and --nodes-file name those"
+	if os.Getenv(cli.EnvNodes) != "" {
+		limit += ", and a drill ignores " + cli.EnvNodes
+	}
+	return &evidence{Version: cli.Version(), Began: time.Now().Truncate(time.Second), TTL: ttl.Seconds(), Embedded: true,
+		NotCovered: []string{limit}}
+}
+
+// setUserNodes makes it the evidence of a drill that will play these scenarios on the user's nodes.
+func (e *evidence) setUserNodes(nodes []drilledNode, p *pace, planned []scenario) {
+	v, disturbs, failsOver := p.services, false, false
+	for _, sc := range planned {
+		disturbs, failsOver = disturbs || sc.disturbsServers(), failsOver || sc.failsOver()
+	}
+	e.Embedded, e.Nodes, e.Services = false, nodes, &servicesJSON{Prefix: v.prefix(), Kind: v.kind}
+	e.NotCovered = []string{"your services' code, settings and network: the drill has its own clients and keys"}
+	if failsOver {
+		e.NotCovered = append(e.NotCovered, "a replica that lags, or an old master that is cut off, unless --failover-cmd causes that")
+	}
+
+	under := fmt.Sprintf("under the key prefix %q", v.prefix())
+	switch v.kind {
+	case guardedServices:
+		e.Services.Text = fmt.Sprintf("they use these nodes %s, with a restart delay of %v", under, v.restartDelay())
+		if disturbs {
+			e.Services.Text += "; the drill waits for their votes before and after each fault"
+		}
+		if failsOver && v.spareNodes() == 0 {
+			e.warn("your services need every node, so a failover can stop their new locks for %v", v.restartDelay())
+		}
+	case bestEffortServices:
+		e.Services.Text = "they use best effort " + under
+		e.warn("the result does not hold for your services, because they use best effort and the drill does not: " +
+			"any restart or failover, also one of this drill, can give their locks a second owner")
+	case unknownServices:
+		e.Services.Text = fmt.Sprintf("not checked %s, because %s", under, v.why)
+		if disturbs {
+			e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
+				"if they use best effort, the result does not hold for them", p.settle)
+		}
+	}
+	e.Warnings = append(e.Warnings, v.warnings...)
+}
+
+// addFaults adds what has come of the faults of the user's servers. advice is what the user has to
+// do now, or empty.
+func (e *evidence) addFaults(p *pace, advice string) {
+	if !e.Embedded && !p.disturbed {
+		e.NotCovered = append(e.NotCovered, "restarts and failovers of your servers: the drill has caused none")
+	}
+	if p.noVotes != nil {
+		e.warn("%v", p.noVotes)
+	}
+	if advice != "" {
+		e.warn("%s", advice)
+	}
+}
+
+func (e *evidence) warn(format string, args ...any) {
+	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
+}
+
+// facts returns all but the warnings, for people.
+func (e *evidence) facts() []report.Fact {
+	facts := append(e.subject(),
+		report.Fact{Name: "began", Value: e.Began.Format("2006-01-02 15:04:05 MST (-07:00)")},
+		report.Fact{Name: "version", Value: "redlock " + e.Version})
+	for _, limit := range e.NotCovered {
+		facts = append(facts, report.Fact{Name: "not covered", Value: limit})
+	}
+	return facts
+}
+
+// subject returns the facts about the nodes and their services.
+func (e *evidence) subject() (facts []report.Fact) {
+	if e.Embedded {
+		return []report.Fact{{Name: "nodes", Value: "embedded in the drill"}}
+	}
+	for i, n := range e.Nodes {
+		text := n.Name
+		if n.Master != "" {
+			text += ", on " + n.Master
+		}
+		if n.Version != "" {
+			text += " (" + n.Version + ")"
+		}
+		facts = append(facts, report.Fact{Name: fmt.Sprintf("node %d", i+1), Value: text})
+	}
+	return append(facts, report.Fact{Name: "services", Value: e.Services.Text})
+}
+
+// print prints facts and the warnings, and an empty line.
+func (e *evidence) print(line *timeline, facts []report.Fact) {
+	const nameWidth = len("not covered")
+	row := func(style, name, text string) {
+		for _, part := range cli.Wrap(text, timeWidth+whatWidth+textWidth-nameWidth) {
+			line.text(style, "%-*s  %s", nameWidth, name, strings.TrimSpace(part))
+			name = ""
+		}
+	}
+	for _, f := range facts {
+		row(plain, f.Name, f.Value)
+	}
+	for _, text := range e.Warnings {
+		row(red, "WARNING", text)
+	}
+	fmt.Fprintln(line.w)
+}
