@@ -2,7 +2,7 @@ package mutants
 
 const command = "integration/suites/command"
 
-// commandMutants edit redlock run. Their tests take real time, and need Linux.
+// commandMutants edit the command. Most of their tests take real time, and need Linux.
 //
 // Never mutate the code that decides which processes belong to a job: such a mutant would kill
 // other processes of the machine.
@@ -25,6 +25,9 @@ var commandMutants = append([]mutant{
 	{"--once may wait for a holder",
 		one("internal/cli/run/flags.go", "f.onceGiven && f.wait > 0", "false"),
 		check{"internal/cli/run", "TestImpossibleDurationsAreRefused", "An error is expected"}},
+	{"a drill takes any empty server for a node of the services",
+		one("internal/cli/drill/survey.go", "slices.ContainsFunc(stored, lacksNode)", "slices.ContainsFunc(stored[:0], lacksNode)"),
+		check{"internal/cli/drill", "TestANodeWithoutAVoteMustShowThatItIsTheServices", "Not same"}},
 	{"--single-child forwards signals to the group",
 		one("internal/cli/run/signals.go", "r.singleChild && !isJobControl(sig)", "false"),
 		check{command, "TestWithSingleChildATaskOutlastsTerm/run", "task was signalled"}},

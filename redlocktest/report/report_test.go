@@ -271,6 +271,15 @@ func TestSeveralHistoriesShareAPage(t *testing.T) {
 
 // The page of an hour with a hundred thousand records is small, and has larger pictures of the
 // losses.
+func TestFactsAndWarningsStandBesideTheVerdictAsText(t *testing.T) {
+	var b strings.Builder
+	p := Page{Facts: []Fact{{"<node>", "<a>"}}, Warnings: []string{"<script>"}, Sections: []Section{{History: historyOf()}}}
+	require.NoError(t, p.Write(&b))
+	header, _, _ := strings.Cut(b.String(), "</header>")
+	require.Contains(t, header, "<dt>&lt;node&gt;</dt><dd>&lt;a&gt;</dd>")
+	require.Contains(t, header, "Warning:</b> &lt;script&gt;")
+}
+
 func TestALongHistoryStaysSmall(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	h := redlocktest.NewHistory()

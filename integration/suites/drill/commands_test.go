@@ -14,111 +14,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
-// team is five redis-servers, and a script that stops and starts them.
-type team struct {
-	t     *testing.T
-	dir   string
-	ports []string
-}
-
-const teamPassword = "hun%ter2"
-
-// newTeam starts the servers. They need a password, grant only the manual's ACL permissions, and
-// forget everything when they are stopped.
-func newTeam(t *testing.T) *team {
-	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		servers.Preferred(t) // fails the test unless there are other real servers
-		t.Skip(err)
-	}
-	g := &team{t: t, dir: t.TempDir()}
-	for range 5 {
-		g.ports = append(g.ports, strconv.Itoa(servers.ReservePort(t)))
-	}
-	_, rule, found := strings.Cut(clitest.ReadFile(t, "../../../docs/setup.md"), "\nuser redlock reset on >PASSWORD ")
-	require.True(t, found)
-	rule, _, _ = strings.Cut(rule, "\n")
-	acl := clitest.TempFile(t, "user default reset on >"+teamPassword+" "+rule)
-	script := `#!/bin/sh
-set -e
-dir=` + g.dir + `/$2
-case $1 in
-start)
-	mkdir -p "$dir"
-	redis-server --port "$2" --bind 127.0.0.1 --aclfile '` + acl + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
-	for i in $(seq 500); do [ -s "$dir/pid" ] && exit 0; sleep 0.02; done; exit 1 ;;
-stop)
-	echo "$2" >>` + g.dir + `/done
-	kill -9 "$(cat "$dir/pid")"
-	rm "$dir/pid" ;;
-esac
-`
-	clitest.WriteScript(t, g.script(), script)
-	t.Cleanup(func() {
-		for _, port := range g.ports {
-			if text, err := os.ReadFile(filepath.Join(g.dir, port, "pid")); err == nil {
-				if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
-					_ = syscall.Kill(pid, syscall.SIGKILL)
-				}
-			}
-		}
-	})
-	for _, port := range g.ports {
-		out, err := exec.Command(g.script(), "start", port).CombinedOutput()
-		require.NoError(t, err, string(out))
-	}
-	return g
-}
-
-func (g *team) script() string { return filepath.Join(g.dir, "ctl") }
-
-func (g *team) file() string {
-	var urls []string
-	for _, port := range g.ports {
-		urls = append(urls, "redis://:hun%25ter2@127.0.0.1:"+port)
-	}
-	return clitest.TempFile(g.t, urls...)
-}
-
-// drill starts a scenario on the servers. afterStop is added to the stop command.
-func (g *team) drill(name, afterStop string, more ...string) *clitest.Process {
-	args := []string{"--nodes-file", g.file(), "--stop-cmd", g.script() + " stop {port}" + afterStop, "--start-cmd", g.script() + " start {port}"}
-	return launch(g.t, name+roomy+"--settle 0", append(args, more...)...)
-}
-
-// answer returns how many servers answer.
-func (g *team) answer() (up int) {
-	for _, port := range g.ports {
-		c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + port, Password: teamPassword, DialerRetries: 1, MaxRetries: -1})
-		if c.Time(g.t.Context()).Err() == nil {
-			up++
-		}
-		_ = c.Close()
-	}
-	return up
-}
-
-// stops returns the ports of the stopped servers, in order.
-func (g *team) stops() []string {
-	text, _ := os.ReadFile(filepath.Join(g.dir, "done")) // missing until the first stop
-	return strings.Fields(string(text))
-}
-
 func TestADrillWithStopCommands(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	g := newTeam(t)
+	g := newTeam(t, 5)
 	js := filepath.Join(g.dir, "result.json")
 	for _, drill := range []string{"majority", "paused-holder", "restart"} {
 		r := g.drill(drill, "", "--allow-outage", "--json", js)
@@ -135,11 +40,11 @@ func TestADrillWithStopCommands(t *testing.T) {
 
 func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	t.Parallel()
-	g := newTeam(t)
+	g := newTeam(t, 5)
 
 	// 1. The drill is interrupted while the stop command still runs.
 	r := g.drill("one-node", "; sleep 3")
-	require.Eventually(t, func() bool { return len(g.stops()) == 1 && g.answer() == 4 }, clitest.Patience, 5*time.Millisecond)
+	g.awaitStop()
 	r.Signal(syscall.SIGINT)
 	r.RequireExit(cli.ExitInterrupted, "it has started all nodes that it stopped")
 	require.NotContains(t, r.Stdout.String(), "FAIL")
@@ -160,9 +65,52 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	require.Len(t, g.stops(), 3, "it stopped another")
 }
 
+// Ctrl-C on "redlock drill | tee log" ends the tee, too.
+func TestWhateverEndsADrillItStartsItsNodes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		closesPipe bool
+		signal     os.Signal
+	}{
+		"Ctrl-C in a pipeline": {closesPipe: true, signal: syscall.SIGINT},
+		"the reader ends":      {closesPipe: true},
+		"QUIT":                 {signal: syscall.SIGQUIT},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newTeam(t, 3)
+			reader, writer, err := os.Pipe()
+			require.NoError(t, err)
+			defer reader.Close()
+			r := clitest.Launch(t, nil, g.arguments("rolling", g.file(), "; sleep 1"), func(c *exec.Cmd) { c.Stdout, c.Stderr = writer, writer })
+			require.NoError(t, writer.Close())
+			g.awaitStop()
+			if c.closesPipe {
+				require.NoError(t, reader.Close())
+			}
+			if c.signal != nil {
+				r.Signal(c.signal)
+			}
+			r.RequireExit(cli.ExitInterrupted)
+			require.Equal(t, 3, g.answer())
+			require.Len(t, g.stops(), 1)
+		})
+	}
+}
+
+func TestAnInterruptedDrillNamesANodeThatDoesNotStart(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t, 3)
+	r := g.drill("one-node", "", "--start-cmd", "false {node}")
+	g.awaitStop()
+	r.Signal(syscall.SIGINT)
+	r.RequireExit(cli.ExitInterrupted, "node 3 (127.0.0.1:"+g.ports[2]+") is still stopped")
+	require.NotContains(t, r.Stderr.String(), "has started all")
+}
+
 func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	t.Parallel()
-	g := newTeam(t)
+	g := newTeam(t, 5)
 	r := g.drill("one-node", "", "--start-cmd", "echo no unit redis-{node} >&2; exit 5")
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5: no unit redis-5", g.ports[4]))
@@ -172,7 +120,7 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 
 func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 	t.Parallel()
-	g := newTeam(t)
+	g := newTeam(t, 5)
 	r := g.drill("one-node", "; "+g.script()+" stop "+g.ports[0])
 	require.NotZero(t, r.Code(), r.Stdout.String())
 	says := fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0])
@@ -182,7 +130,7 @@ func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 
 func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
 	t.Parallel()
-	r := launch(t, "one-node --cmd-timeout 2s"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 5)),
+	r := launch(t, "one-node --settle 0 --cmd-timeout 2s"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 5)),
 		"--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}")
 	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 2s")
 }
@@ -226,7 +174,7 @@ func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
 			ns := redlocktest.Start(t, count)
 			last := ns.Node(count - 1)
 			runs := []string{ns.Node(0).RunID(), last.RunID()}
-			r := launch(t, "failover --failover 2s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 800*time.Millisecond))
+			r := launch(t, "failover --settle 0 --failover 2s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 800*time.Millisecond))
 			r.RequireExit(cli.ExitOK)
 			require.Contains(t, r.Stdout.String(), "answers at the address of node "+strconv.Itoa(count))
 			require.NotContains(t, r.Stdout.String(), "hold back")
@@ -244,13 +192,13 @@ func TestAFailoverExplainsALateLoss(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	ns := redlocktest.Start(t, 1)
-	launch(t, "failover --failover 16s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 14*time.Second)).RequireExit(cli.ExitOK)
+	launch(t, "failover --settle 0 --failover 16s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 14*time.Second)).RequireExit(cli.ExitOK)
 }
 
 func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 1)
-	r := launch(t, "failover --failover 0 --failover-cmd true --cmd-timeout 2s"+roomy, "--nodes", ns.URLs()[0])
+	r := launch(t, "failover --settle 0 --failover 0 --failover-cmd true --cmd-timeout 2s"+roomy, "--nodes", ns.URLs()[0])
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), "node 1 ("+ns.Node(0).Addr()+") has no other master")
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/admin"
 	"github.com/redlock/redlock/internal/cli/drill"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, drill.Commands) }
+func TestMain(m *testing.M) { clitest.Main(m, drill.Commands, admin.Commands) }
 
 // roomy gives a scenario's nodes so much time that a busy machine does not matter.
 const roomy = " --ttl 4s --node-timeout 1s "

@@ -44,7 +44,7 @@ func testScenario(t *testing.T, name string) {
 	r := launch(t, name+roomy, "--json", base+".json", "--report", base+".html", "--history", base+".jsonl")
 	r.RequireExit(cli.ExitOK)
 	out := r.Stdout.String()
-	require.Regexp(t, `^1 of 1: `+name+`: `, out)
+	require.Regexp(t, `(?m)^1 of 1: `+name+`: `, out)
 	require.Contains(t, drillTook.FindString(out), name+"=pass")
 	require.NotContains(t, out, "FAILED")
 	for _, l := range strings.Split(out, "\n") {
@@ -87,7 +87,7 @@ func testReportOf(t *testing.T, path string) {
 func TestTheDrillFindsALockWithoutARestartGuard(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]string{
-		"restart":  "guarded: nobody gets the lock from nodes that have forgotten it",
+		"restart":  "guarded: nobody gets the lock from nodes that may have forgotten it",
 		"failover": "alone: when the only node fails over, nobody else gets the lock",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,20 +118,9 @@ func TestADrillThatWasNotFinishedIsNoSuccess(t *testing.T) {
 	require.Contains(t, text, "lost-reply", "it was asked for, and not played")
 }
 
-func TestADrillIgnoresTheNodesInTheEnvironment(t *testing.T) {
-	t.Parallel()
-	ns := redlocktest.Start(t, 3)
-	r := clitest.Launch(t, ns, []string{"drill", "lost-reply", "--ttl", "500ms"})
-	r.Code()
-	require.Contains(t, r.Stdout.String(), "5 nodes, ")
-	for _, n := range ns.All() {
-		require.Zero(t, n.Requests(""), "it was asked")
-	}
-}
-
 func TestADrillOnTheUsersNodesTouchesOnlyItsOwnKeys(t *testing.T) {
 	t.Parallel()
-	ns := redlocktest.Start(t, 3)
+	ns := clitest.EmptyNodes(t, 3) // new ones would store a marker when the drill reads it
 	for i, n := range ns.All() {
 		n.RequirePassword(fmt.Sprintf("hunter%d", i))
 		n.Set("lock:mine", "held", 0)

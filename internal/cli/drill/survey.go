@@ -80,7 +80,7 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 			v.kind = guardedServices
 		}
 	}
-	v.warnings = warningsOf(health, withProblems, !forbidden)
+	v.warnings = warningsOf(health, withProblems, (used || bestEffort) && !forbidden)
 	return nil
 }
 
@@ -126,8 +126,8 @@ func (v *services) findStranger(health *redlock.Health, rosters []roster.Roster)
 	return nil
 }
 
-// warningsOf returns doctor's advice, and with withProblems also why nodes have no vote. What
-// several nodes have in common is said once.
+// warningsOf returns doctor's advice on the servers. The flags add why nodes have no vote, and which
+// permissions are missing for the prefix. What several nodes have in common is said once.
 func warningsOf(health *redlock.Health, withProblems, withPermissions bool) (warnings []string) {
 	var texts []string
 	nodesOf := map[string][]string{}

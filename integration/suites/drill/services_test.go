@@ -1,0 +1,228 @@
+//go:build linux || darwin
+
+package drill
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
+	"github.com/stretchr/testify/require"
+)
+
+// service is a user of the library beside a drill.
+type service struct {
+	t    *testing.T
+	urls []string
+	opts []redlock.Option
+}
+
+// newService returns a service with this restart guard that has had its first lock, and is idle.
+func newService(t *testing.T, urls []string, guard time.Duration, more ...redlock.Option) *service {
+	s := &service{t, urls, append([]redlock.Option{redlock.WithLogger(nil), redlock.WithRestartGuard(guard),
+		redlock.WithTTL(max(guard, briefGuard)), redlock.WithFailover(2 * time.Second)}, more...)}
+	pool := s.open()
+	defer pool.Close()
+	require.NoError(t, pay(pool, clitest.Patience))
+	require.Eventually(t, func() bool { return cli.DescribeVotes(pool.Stats().Nodes) == "" }, clitest.Patience, 10*time.Millisecond)
+	return s
+}
+
+const (
+	briefGuard = 3 * time.Second
+	// longGuard outlasts the drill's own restart delay, so a drill that went by that would fail the
+	// service's calls.
+	longGuard = 6 * time.Second
+)
+
+func (s *service) open() *redlock.Pool {
+	pool, err := redlock.Open(s.urls, s.opts...)
+	require.NoError(s.t, err)
+	return pool
+}
+
+func pay(pool *redlock.Pool, maxWait time.Duration) error {
+	return pool.Do(context.Background(), "account", func(context.Context) error { return nil }, redlock.WithMaxWait(maxWait))
+}
+
+// whileBusy requires that no call of the service fails while f runs.
+func (s *service) whileBusy(f func()) {
+	pool := s.open()
+	defer pool.Close()
+	ctx, stop := context.WithCancel(s.t.Context())
+	var calling sync.WaitGroup
+	var failed error
+	calling.Go(func() {
+		for ; ctx.Err() == nil && failed == nil; time.Sleep(50 * time.Millisecond) {
+			failed = pay(pool, 2*time.Second)
+		}
+	})
+	defer calling.Wait()
+	defer stop()
+	f()
+	stop()
+	calling.Wait()
+	require.NoError(timing.IfSlow(s.t, fmt.Sprint(failed)), failed)
+}
+
+// requireVotes requires that all nodes vote without any help, and that the next call succeeds.
+func (s *service) requireVotes() {
+	pool := s.open()
+	defer pool.Close()
+	health, err := pool.Check(s.t.Context())
+	require.NoError(s.t, err)
+	for _, n := range health.Nodes {
+		require.Empty(timing.IfSlow(s.t, n.Problem), n.Problem, n.Node)
+	}
+	err = pay(pool, 2*time.Second)
+	require.NoError(timing.IfSlow(s.t, fmt.Sprint(err)), err)
+}
+
+func TestDrillsInARowFailNoCallOfABusyService(t *testing.T) {
+	t.Parallel()
+	for n, first := range map[int]string{3: "one-node", 5: "two-nodes"} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Parallel()
+			g := newTeam(t, n)
+			s := newService(t, g.urls(""), longGuard)
+			s.whileBusy(func() {
+				g.drill(first, "").RequireExit(cli.ExitOK)
+				if n == 3 || !testing.Short() {
+					g.drill("rolling", "").RequireExit(cli.ExitOK)
+				}
+				s.requireVotes()
+			})
+		})
+	}
+}
+
+func TestADrillLeavesAnIdleServiceItsVotes(t *testing.T) {
+	t.Parallel()
+	for n, scenarios := range map[int]string{3: "one-node rolling", 5: "two-nodes one-node"} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			if n > 3 {
+				skipIfShort(t)
+			}
+			t.Parallel()
+			g := newTeam(t, n)
+			s := newService(t, g.urls(""), briefGuard, redlock.WithKeyPrefix("lock:billing:"))
+			g.drill(scenarios+" --prefix lock:billing:", "").RequireExit(cli.ExitOK)
+			s.requireVotes()
+		})
+	}
+}
+
+// The master has no min-replicas-to-write, so its failover passes, and yet is not safe.
+func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testing.T) {
+	t.Parallel()
+	processes := servers.WithProvider(servers.NeedsProcesses(t))
+	pair := servers.Start(t, 2, processes, servers.WithArgs("--repl-diskless-sync-delay", "0"))
+	host, port, _ := net.SplitHostPort(pair.Server(0).Addr())
+	require.NoError(t, pair.Server(1).Client().Do(t.Context(), "replicaof", host, port).Err())
+	require.Eventually(t, func() bool {
+		fields, _ := pair.Server(0).Replication()
+		return strings.Contains(fields["slave0"], "online")
+	}, clitest.Patience, 10*time.Millisecond)
+	sentinel := servers.Start(t, 1, processes, servers.WithSentinel()).Server(0).Addr()
+	watcher := redis.NewSentinelClient(&redis.Options{Addr: sentinel})
+	defer watcher.Close()
+	require.NoError(t, watcher.Monitor(t.Context(), "locks", host, port, "1").Err())
+	url := "redis+sentinel://" + sentinel + "?master_name=locks"
+	s := newService(t, []string{url}, briefGuard)
+
+	files := newFiles(t)
+	r := launch(t, "failover --settle 0 --failover 2s"+roomy+files.flags(), "--nodes", url,
+		"--failover-cmd", "redis-cli -u redis://"+sentinel+" sentinel failover locks")
+	r.RequireExit(cli.ExitOK)
+	s.requireVotes()
+	files.requireBesideTheVerdict(r, "nothing stops an old master that is cut off", "your services need every node", pair.Server(0).Addr())
+	require.NotContains(t, clitest.ReadFile(t, files.page), "five")
+}
+
+func TestAFailoverInAClusterCostsAServiceNothing(t *testing.T) {
+	t.Parallel()
+	for _, busy := range []bool{false, true} {
+		t.Run(fmt.Sprint("busy=", busy), func(t *testing.T) {
+			if busy {
+				skipIfShort(t)
+			}
+			t.Parallel()
+			c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1})
+			s := newService(t, []string{c.URL(3)}, longGuard)
+			promote := "case {addr} in"
+			for _, m := range c.Masters() {
+				promote += fmt.Sprintf(" %s) redis-cli -u redis://%s cluster failover;;", m.Addr(), m.Replicas()[0].Addr())
+			}
+			drill := func() {
+				launch(t, "failover --settle 0 --failover 2s"+roomy, "--nodes", c.URL(3), "--failover-cmd", promote+" esac").RequireExit(cli.ExitOK)
+				s.requireVotes()
+			}
+			if busy {
+				s.whileBusy(drill)
+			} else {
+				drill()
+			}
+		})
+	}
+}
+
+func TestADrillStopsNothingWithoutTheServicesVotes(t *testing.T) {
+	t.Parallel()
+	for flag, c := range map[string]struct{ code, stops int }{
+		"--allow-outage=false": {code: cli.ExitIncomplete},
+		"--allow-outage":       {code: cli.ExitOK, stops: 1},
+	} {
+		t.Run(flag, func(t *testing.T) {
+			if c.stops > 0 {
+				skipIfShort(t)
+			}
+			t.Parallel()
+			g := newTeam(t, 3)
+			newService(t, g.urls(""), briefGuard)
+			first := g.client(0)
+			defer first.Close()
+			require.NoError(t, first.HSet(t.Context(), "lock:redlock:node", "marker", "damaged").Err())
+			files := newFiles(t)
+			r := g.drill("one-node "+flag+files.flags(), "")
+			r.RequireExit(c.code)
+			require.Len(t, g.stops(), c.stops)
+			files.requireBesideTheVerdict(r, "not all nodes vote for your services", "its marker is damaged")
+		})
+	}
+}
+
+func TestADrillStopsNoNodeThatTheServicesQuorumNeeds(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t, 5)
+	newService(t, g.urls(""), briefGuard, redlock.WithQuorum(redlock.AtLeast(4)))
+	g.drill("one-node two-nodes", "").RequireExit(cli.ExitUsage, "two-nodes: your services need 4 of 5 nodes", "--allow-outage")
+	require.Empty(t, g.stops())
+}
+
+func TestAnInterruptedDrillNamesACommandThatRestoresTheVotes(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t, 5)
+	s := newService(t, g.urls(""), briefGuard, redlock.WithKeyPrefix("lock:it's:"), redlock.WithQuorum(redlock.AtLeast(4)))
+	r := g.drill("one-node --prefix lock:it's:", "")
+	g.awaitStop()
+	r.Signal(syscall.SIGINT)
+	r.RequireExit(cli.ExitInterrupted, "it has started all nodes that it stopped")
+	_, arguments, found := strings.Cut(r.Stderr.String(), "run redlock ")
+	require.True(t, found, r.Stderr.String())
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+arguments, os.Args[0]).CombinedOutput()
+	require.NoError(t, err, string(out))
+	s.requireVotes()
+}

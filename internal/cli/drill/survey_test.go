@@ -1,0 +1,35 @@
+package drill
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/roster"
+	"github.com/stretchr/testify/require"
+)
+
+func TestANodeWithoutAVoteMustShowThatItIsTheServices(t *testing.T) {
+	old := roster.Bootstrap([]string{"a", "b", "c"}, []roster.ID{1, 2, 3}, nil, time.Unix(1, 0))
+	replaced := roster.Bootstrap([]string{"a", "b", "d"}, []roster.ID{1, 2, 4}, nil, time.Unix(2, 0))
+	for name, c := range map[string]struct {
+		third    string // the drill's name for the node without a vote
+		rosters  []roster.Roster
+		stranger bool
+	}{
+		"it has restarted empty":                     {third: "c", rosters: []roster.Roster{old[0], old[1], {}}},
+		"it has restarted, and has another spelling": {third: "c.example", rosters: old},
+		"it is empty, and has another name":          {third: "d", rosters: []roster.Roster{old[0], old[1], {}}, stranger: true},
+		"it has been replaced":                       {third: "c", rosters: []roster.Roster{replaced[0], replaced[1], old[2]}, stranger: true},
+		"there is no roster":                         {third: "c", rosters: make([]roster.Roster, 3), stranger: true},
+	} {
+		v := services{nodes: &cli.Nodes{List: cli.NodeList{URLs: []string{"a", "b", c.third}}}}
+		health := &redlock.Health{Nodes: []*redlock.NodeHealth{{Node: "a.example"}, {Node: "b"}, {Node: c.third, Problem: "it restarted"}}}
+		if found := v.findStranger(health, c.rosters); c.stranger {
+			require.Same(t, health.Nodes[2], found, name)
+		} else {
+			require.Nil(t, found, name)
+		}
+	}
+}
