@@ -24,8 +24,9 @@
 //     abandoned migrations; one vote beside three; two halves with any promotions, 2 to 6 shards.
 //     Search: exhaustive.
 //   - Roster: two lists of 3 or 5 nodes; up to two empty restarts, bridging, founding, older
-//     clients; no clocks, names, or damaged or foreign rosters. Further runs show its limits.
-//     Search: exhaustive for 2 to 4 claims; with 5 nodes, for one quorum of the holder.
+//     clients, a lost majority; no clocks, names, or damaged or foreign rosters. Further runs show
+//     its limits. Search: exhaustive for 2 to 4 claims; with 5 nodes, only for some quorums of the
+//     holder.
 //   - Names: a server that answers under two names. Search: exhaustive.
 //   - Ownership and time: 1 and 3 nodes, two clients; restarts, failovers, lost keys, drift,
 //     waiters. Search: 2.8 million states; bounded for 5 nodes, and for unlimited failovers on 3.

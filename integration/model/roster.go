@@ -25,7 +25,8 @@ import (
 //  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest
 //     generation, and counts meanwhile.
 //
-// rosterLimitRuns has the settings in which these rules are not enough.
+// rosterLimitRuns has the settings in which these rules are not enough. One of them is lists that
+// differ in a majority, and rosterLossRuns shows what makes those safe.
 //
 // There are no clocks. A wait outlasts a lock that rests on readings from before the wait began,
 // and may end at any time otherwise. Only the holder has a memory: every other step is that of a
@@ -34,7 +35,7 @@ import (
 
 const (
 	rosterSeats   = 5
-	rosterServers = 7
+	rosterServers = 8
 )
 
 // rosterSet is a set of servers.
@@ -138,6 +139,7 @@ func (m *rosterModel) seats() int    { return m.clients[0].list.size() }
 func (m *rosterModel) majority() int { return m.seats()/2 + 1 }
 
 // initial lets the servers of the first list vote. The others are empty, unless they were evicted.
+// If servers are lost, any quorum of the first list may have granted a lock just before.
 func (m *rosterModel) initial() []rosterState {
 	var s rosterState
 	for i := range s.server {
@@ -160,7 +162,15 @@ func (m *rosterModel) initial() []rosterState {
 		install(m.clients[1].list, 1)
 	}
 	install(m.clients[0].list, 2)
-	return []rosterState{s}
+	states := []rosterState{s}
+	if m.lost != 0 {
+		m.majorities(m.clients[0].list, func(heard rosterSet) {
+			if lock, ok := m.lock(&s, m.read(&s, m.clients[0], heard)); ok {
+				states = append(states, s.with(lock))
+			}
+		})
+	}
+	return states
 }
 
 func (m *rosterModel) wrong(s rosterState) (promise string) {
@@ -174,17 +184,32 @@ func (m *rosterModel) wrong(s rosterState) (promise string) {
 	return promise
 }
 
-// readings calls f for each client and each majority of its list that has none of the servers in
-// without.
+// readings calls f for each client and each majority of its list that answers, and has none of the
+// servers in without.
 func (m *rosterModel) readings(s *rosterState, without rosterSet, f func(rosterReading)) {
+	without |= m.stopped(s)
 	for _, c := range m.clients {
-		among := c.list &^ without
-		for heard := among; heard != 0; heard = (heard - 1) & among {
-			if heard.size() >= m.majority() {
-				f(m.read(s, c, heard))
-			}
+		m.majorities(c.list&^without, func(heard rosterSet) { f(m.read(s, c, heard)) })
+	}
+}
+
+// majorities calls f for each subset that is large enough for a quorum.
+func (m *rosterModel) majorities(among rosterSet, f func(rosterSet)) {
+	for part := among; part != 0; part = (part - 1) & among {
+		if part.size() >= m.majority() {
+			f(part)
 		}
 	}
+}
+
+// stopped returns the servers that do not answer. With rosterReturn, the lost servers answer again
+// once all of the second list have their seats.
+func (m *rosterModel) stopped(s *rosterState) rosterSet {
+	unseated := func(i int) bool { return s.server[i].claim.wait != rosterDone }
+	if m.flaw == rosterReturn && m.clients[1].list.where(unseated) == 0 {
+		return 0
+	}
+	return m.lost
 }
 
 func (m *rosterModel) read(s *rosterState, c rosterClient, heard rosterSet) rosterReading {
@@ -241,7 +266,7 @@ func (set rosterSet) String() (names string) {
 	return names
 }
 
-func rosterName(i int) string { return "ABCDEFG"[i : i+1] }
+func rosterName(i int) string { return "ABCDEFGH"[i : i+1] }
 
 // String returns C'2 for the second generation, and server C after one restart.
 func (r rosterRecord) String() string {

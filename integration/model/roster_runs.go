@@ -7,6 +7,7 @@ type rosterModel struct {
 	clients          []rosterClient // the first list is A, B, C and so on
 	vacant           rosterSet      // its servers that vote, but have no seat and no roster yet
 	evicted          bool           // the second list had the seats before
+	lost             rosterSet      // servers that stopped before the second list was first used
 	claims, restarts int8           // how many there may be; a record has room for 5 and 3
 	restarting       rosterSet      // servers that may restart
 	// restored has the servers whose markers may get their votes from an old client or init.
@@ -41,6 +42,7 @@ const (
 	rosterBridgeEvicted
 	rosterForgetful
 	rosterAnyFounder
+	rosterReturn
 )
 
 func (m rosterModel) run(name string, flaw rosterFlaw, says string) run {
@@ -53,7 +55,7 @@ func rosterLists(first, second string) []rosterClient {
 }
 
 func rosterRuns() []run {
-	return slices.Concat(rosterRuleRuns(), rosterFoundingRuns(), rosterLimitRuns())
+	return slices.Concat(rosterRuleRuns(), rosterFoundingRuns(), rosterLossRuns(), rosterLimitRuns())
 }
 
 func rosterRuleRuns() []run {
@@ -106,6 +108,29 @@ func rosterFoundingRuns() []run {
 		vacancy.run("any-founder", rosterAnyFounder, "a server without a vote takes it without a wait"),
 		old.run("old-clients", rosterSound, "one list: clients of 0249fba lock and restore votes; nodes restart and time out"),
 		upgrade.run("upgrade", rosterSound, "the same, while the keyspace gets its first roster"),
+	}
+}
+
+// rosterLossRuns replaces a majority together, as docs/operations.md says for lost servers. Clients
+// with the first list keep running, and the new servers' clients may be cut off from any node.
+func rosterLossRuns() []run {
+	set := rosterSetOf
+	majority := rosterModel{clients: rosterLists("ABC", "ADE"), lost: set("BC"), claims: 2, timeouts: set("ADE")}
+	survivor := majority
+	survivor.claims, survivor.restarts, survivor.restarting = 3, 1, set("A")
+	five := rosterModel{clients: rosterLists("ABCDE", "ABFGH"), lost: set("CDE"), claims: 3, timeouts: set("FGH"),
+		cutOff: set("AB")}
+	site := rosterModel{clients: rosterLists("ABC", "DEF"), lost: set("ABC"), claims: 3, timeouts: set("DEF")}
+	initialised := site
+	initialised.restored = set("DEF")
+	return []run{
+		majority.run("lost-majority", rosterSound, "two of three servers stop for good, and are replaced together"),
+		majority.run("majority-returns", rosterReturn, "they come back after the replacement"),
+		survivor.run("lost-survivor", rosterSound, "they stay away, and the third restarts empty"),
+		five.run("lost-three-of-five", rosterSound, "three of five servers stop for good"),
+		site.run("lost-site", rosterSound, "all servers stop for good"),
+		site.run("site-returns", rosterReturn, "they come back after the replacement"),
+		initialised.run("site-init", rosterLimit, "they stay away, but init gives the new servers their votes"),
 	}
 }
 

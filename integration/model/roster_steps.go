@@ -16,8 +16,10 @@ func (m *rosterModel) next(s rosterState, step func(string, rosterState)) {
 		step("the holder renews by its old readings", s.with(s.lock))
 	}
 	for i := range s.server {
-		m.mishaps(s, i, on(i))
-		m.spread(s, i, on(i))
+		if !m.lost.has(i) {
+			m.mishaps(s, i, on(i))
+			m.spread(s, i, on(i))
+		}
 	}
 	m.readings(&s, 0, func(r rosterReading) {
 		if lock, ok := m.lock(&s, r); ok {
@@ -81,14 +83,15 @@ func (m *rosterModel) mishaps(s rosterState, i int, step rosterStep) {
 	}
 }
 
-// peers returns the other servers that new clients list together with server i.
+// peers returns the other servers that new clients list together with server i, unless they are
+// lost.
 func (m *rosterModel) peers(i int) (peers rosterSet) {
 	for _, c := range m.clients {
 		if !c.old && c.list.has(i) {
 			peers |= c.list
 		}
 	}
-	return peers &^ (1 << i)
+	return peers &^ m.lost &^ (1 << i)
 }
 
 // spread copies the records of a peer to server i.

@@ -36,6 +36,8 @@ func TestTheSecondListCanGetAllItsVotes(t *testing.T) {
 		"an evicted server": {clients: two, claims: 1, evicted: true},
 		"beside a restart":  {clients: two, claims: 2, restarts: 1, restarting: rosterSetOf("A")},
 		"one of five":       {clients: rosterLists("ABCDE", "ABCDF"), claims: 1},
+		"a lost majority":   {clients: rosterLists("ABC", "ADE"), claims: 2, lost: rosterSetOf("BC")},
+		"a lost site":       {clients: rosterLists("ABC", "DEF"), claims: 3, lost: rosterSetOf("ABC")},
 	} {
 		got := explore(rosterGoal{&m}, 100_000)
 		require.Equal(t, "reached", got.wrong, name)
