@@ -131,7 +131,7 @@ func (dry *dryRun) explainMarker(i int) error {
 		return reason.Format("its data has the format %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
 	case stage == unmarked:
 		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock, or redlock ready runs. "+
-			"Run redlock init only if it never had a lock", wait)
+			"Run redlock init only if it never had a lock, and replaces no other server", wait)
 	case stage == otherRun:
 		return reason.Format("it restarted or failed over: no vote until %v after a service asks for a lock, or redlock ready runs", wait)
 	case !got.stamped: // it has a nonce of unknown age

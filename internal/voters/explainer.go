@@ -125,7 +125,7 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 		o.Text = fmt.Sprintf("%d of %d nodes lost their data: next lock in %v. %s", fresh, len(e.table.nodes), o.In, afterFlush)
 	case fresh == len(ends) && lacking == e.cfg.Need:
 		o.IsNew = true
-		o.Text = "new nodes, or lost data: first lock in " + o.In.String() + ". Only if it never had a lock, run redlock init (in tests: redlocktest.Init)"
+		o.Text = "new nodes, or lost data: first lock in " + o.In.String() + ". Only on a first install, run redlock init (in tests: redlocktest.Init)"
 	case waits == len(e.table.nodes):
 		o.Text = "all nodes restarted or failed over: first lock in " + o.In.String()
 	default:

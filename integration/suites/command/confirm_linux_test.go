@@ -16,7 +16,7 @@ func TestInitAsksOnATerminal(t *testing.T) {
 		ns := clitest.EmptyNodes(t, 3)
 		c, on := clitest.OnConsole(t)
 		r := clitest.Launch(t, ns, []string{"init"}, on)
-		c.Shows("on these 3 nodes (keys that begin with \"lock:\"). Is that so? [y/N]")
+		c.Shows("on these 3 nodes (keys that begin with \"lock:\"), or on servers that they replace. Is that so? [y/N]")
 		c.Types(typed)
 		require.Equal(t, want, clitest.Await(t, "the end of redlock", r.Ended), "%q", typed)
 		for _, n := range ns.All() {

@@ -59,7 +59,7 @@ func TestDoctorSaysForEachNodeWhatToDo(t *testing.T) {
 
 	ns.Node(0).FlushAll()
 	out, _ = look(t, ns, nil, cli.ExitFailed, "doctor")
-	require.Contains(t, out, "Run redlock init only if it never had a lock")
+	require.Contains(t, out, "Run redlock init only if it never had a lock, and replaces no other server")
 	require.Contains(t, out, "2 of 3 nodes vote, and 2 are needed: locks work")
 
 	ns.Node(1).Stop()

@@ -32,9 +32,9 @@ restart delay (45s by default), because nobody can tell a new node from one that
 has lost its data. Give init all nodes. To let the restart delay pass instead,
 run redlock ready --wait 1m.
 
-Use init only if nobody can hold a lock there: the nodes are new, or all their
-clients are stopped. It refuses a new node that has a key under --prefix, and
-a prefix that best-effort clients have used.
+Use init only if nobody can hold a lock there: the nodes are new and replace no
+lost servers, or all their clients are stopped. It refuses a new node that has a
+key under --prefix, and a prefix that best-effort clients have used.
 
 Repeating init on initialised nodes changes nothing, but servers that have all
 lost their data look new.
@@ -59,8 +59,9 @@ func (r *initRun) run(ctx context.Context) error {
 
 	// 1. Ask whether no lock is held. Only the user knows.
 	if !r.yes {
-		question := fmt.Sprintf("Init is safe only if nobody holds a lock on these %d nodes (keys that begin with %q). Is that so?", r.nodes.Len(), r.prefix)
-		if err := r.confirm(ctx, question, "give --yes only if no client has used these nodes yet, or all are stopped"); err != nil {
+		question := fmt.Sprintf("Init is safe only if nobody holds a lock on these %d nodes (keys that begin with %q), "+
+			"or on servers that they replace. Is that so?", r.nodes.Len(), r.prefix)
+		if err := r.confirm(ctx, question, "give --yes only if no client has used these nodes or servers that they replace, or all are stopped"); err != nil {
 			return err
 		}
 	}
