@@ -34,17 +34,24 @@ const (
 // WithTLSAdvice adds advice to the error of a connection on which the server has not replied yet,
 // if TLS may be the cause. A hang-up remains one.
 func WithTLSAdvice(err error, overTLS bool) error {
+	if overTLS { // with TLS 1.3, a write may fail before the alert is read
+		return explainNoReply(err, ": if it wants a client certificate, "+giveCert)
+	}
+	return explainNoReply(err, ": if it wants TLS, use rediss:// or a TLSConfig")
+}
+
+// OfKnownServer is WithTLSAdvice for a server that has replied to an earlier connection. Its
+// hang-up is no sign of wrong TLS settings, so only a failed handshake gets advice.
+func OfKnownServer(err error) error { return explainNoReply(err, "") }
+
+func explainNoReply(err error, hangUpAdvice string) error {
 	if explained := ExplainTLS(err); explained != nil {
 		return explained
 	}
 	if !IsHangUp(err) || errors.As(err, new(HungUp)) {
 		return err
 	}
-	advice := "if it wants TLS, use rediss:// or a TLSConfig"
-	if overTLS { // with TLS 1.3, a write may fail before the alert is read
-		advice = "if it wants a client certificate, " + giveCert
-	}
-	return HungUp(Format("it hung up without a reply (%v): %s", err, advice))
+	return HungUp(Format("it hung up without a reply (%v)%s", err, hangUpAdvice))
 }
 
 // ExplainTLS returns the error of a failed handshake with what to do; nil for any other error.

@@ -50,6 +50,13 @@ func (cs *Connections) keepOnly(master string) (track func(net.Conn) net.Conn) {
 	}
 }
 
+// hasPolled returns whether any Sentinel has ever named a master.
+func (cs *Connections) hasPolled() bool {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.term != nil
+}
+
 // hangUp closes a user's connection in a goroutine of which nobody would recover a panic.
 func hangUp(nc net.Conn) {
 	defer func() { _ = recover() }()

@@ -76,12 +76,12 @@ func (g *group) dialMaster(ctx context.Context, open *Connections) (net.Conn, er
 	}
 	p, decided := g.poll(ctx)
 	if !decided {
-		return nil, g.failure(p)
+		return nil, g.failure(p, open.hasPolled())
 	}
 	addr := p.master()
 	track := open.keepOnly(addr)
 	if addr == "" {
-		return nil, g.failure(p)
+		return nil, g.failure(p, open.hasPolled())
 	}
 	nc, err := g.dial(ctx, addr)
 	if err != nil {
@@ -162,11 +162,12 @@ func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 	return readView(context.WithoutCancel(ctx), c, g.MasterName)
 }
 
-// failure returns the error of a poll that has found no master.
-func (g *group) failure(p poll) error {
+// failure returns the error of a poll that has found no master. haveAnswered says that the
+// Sentinels have answered some poll, which proves that the TLS settings fit.
+func (g *group) failure(p poll, haveAnswered bool) error {
 	var each []string
 	for i, v := range p {
-		each = append(each, g.SentinelAddrs[i]+": "+g.explain(v))
+		each = append(each, g.SentinelAddrs[i]+": "+g.explain(v, haveAnswered))
 	}
 	who := "no Sentinel"
 	if p.answered() {
@@ -180,7 +181,7 @@ func (g *group) failure(p poll) error {
 }
 
 // explain says why a Sentinel's view has led to no master, and what to do.
-func (g *group) explain(v view) string {
+func (g *group) explain(v view, haveAnswered bool) string {
 	if v.isCutOff() {
 		return "it hears neither most Sentinels nor all replicas, so it may have missed a failover; list all Sentinels, and bring them back " +
 			"or, if they are gone for good, send it SENTINEL RESET"
@@ -197,6 +198,9 @@ func (g *group) explain(v view) string {
 		return "it is not a Sentinel; give the Sentinels' addresses, usually with port 26379"
 	}
 	why := reason.WithTLSAdvice(v.err, g.TLSConfig != nil)
+	if haveAnswered {
+		why = reason.OfKnownServer(v.err)
+	}
 	return reason.WithoutSecrets(reason.Of(why), g.SentinelPassword).Error()
 }
 

@@ -176,7 +176,7 @@ func (t *censusTransport) dialAndAsk(ctx, limited context.Context, opts *redis.O
 		return got, nil
 	}
 	c.close()
-	return censusAnswer{}, cmp.Or(c.conn.Wire.Rejection(), explainUnsuitable(c.conn.Wire.Greeting(), opts, err), err)
+	return censusAnswer{}, cmp.Or(c.conn.Wire.Rejection(), explainUnsuitable(c.conn.Wire.Greeting(), opts, err, t.plainPort.hasReplied.Load()), err)
 }
 
 // dial returns a connection on which nothing was sent yet.

@@ -53,15 +53,15 @@ const defaultDialTimeout = 5 * time.Second
 
 // newConn speaks to the server behind nc for the first time: it logs in, reads the server's clock,
 // sees to the script and runs the voters' inspection, all before ctx ends. On an error nc is
-// closed.
+// closed. hasReplied is for explainUnsuitable.
 func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script scriptCheck, now func() clock.Instant,
-	inspection []redis.Cmder) (*Conn, Handshake, error) {
+	inspection []redis.Cmder, hasReplied bool) (*Conn, Handshake, error) {
 	c := wrapConn(nc, opts)
 	w := c.Wire
 	found, err := c.check(ctx, script, now, inspection)
 	if err != nil {
 		c.Close()
-		return nil, Handshake{}, cmp.Or(w.Rejection(), explainUnsuitable(w.Greeting(), opts, err), err)
+		return nil, Handshake{}, cmp.Or(w.Rejection(), explainUnsuitable(w.Greeting(), opts, err, hasReplied), err)
 	}
 	if found.Forbidden != nil {
 		found.Forbidden = reason.WithoutSecrets(found.Forbidden, opts.Username, opts.Password)

@@ -22,7 +22,7 @@ func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
 			p.Raw["lock"] = "*2\r\n-" + text + "\r\n:1\r\n"
 			nc, err := p.Dial(context.Background(), "", "")
 			require.NoError(t, err)
-			c, _, err := newConn(context.Background(), nc, clientOptions(p.Options(), time.Second), scriptCheck{Script: protocol.LockScript(), upload: true}, func() clock.Instant { return clock.Instant{} }, nil)
+			c, _, err := newConn(context.Background(), nc, clientOptions(p.Options(), time.Second), scriptCheck{Script: protocol.LockScript(), upload: true}, func() clock.Instant { return clock.Instant{} }, nil, false)
 			require.NoError(t, err)
 			answer := redis.NewCmd(context.Background(), "evalsha", protocol.LockScript().Digest, 1, "lock:a")
 			require.ErrorIs(t, c.Exchange([]redis.Cmder{answer}), wire.ErrMalformed, text)

@@ -108,7 +108,8 @@ func (d *Dialer) dialAndCheck(ctx, limited context.Context, a *Attempt, t *try, 
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	inspector := d.cfg.Inspector
-	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, inspector.Now, inspector.Inspection(d.cfg.Index))
+	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, inspector.Now, inspector.Inspection(d.cfg.Index), d.plainPort.hasReplied.Load())
+	d.plainPort.hasReplied.CompareAndSwap(false, r.Err == nil || wire.IsServerError(r.Err))
 	switch {
 	case ctx.Err() != nil:
 		r.close()

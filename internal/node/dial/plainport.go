@@ -3,6 +3,7 @@ package dial
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/reason"
@@ -12,6 +13,9 @@ import (
 // of a command, and waits for the rest. A frozen server looks the same, so one that has ever
 // answered a handshake is not suspected.
 type plainPortWatch struct {
+	// hasReplied is set by a Redis reply to any connection, which proves that the TLS settings fit.
+	hasReplied atomic.Bool
+
 	mu          sync.Mutex       // guards the fields below
 	unanswered  *dialtrace.Trace // of a dial that goes on, or has timed out
 	hasAnswered bool
