@@ -64,7 +64,7 @@ var faults = map[string]fault{
 		s.leadTo(proxy.Addr())
 	}},
 	"a password": {says: "NOAUTH", begin: func(s *site) { s.leadTo(s.another(servers.WithPassword("secret")).Addr()) }},
-	"TLS": {says: "rediss://", begin: func(s *site) {
+	"TLS": {says: "hung up", begin: func(s *site) {
 		_, addr := servers.StartTLS(s.t, servers.NewCertificate(s.t))
 		s.leadTo(addr)
 	}},
