@@ -63,8 +63,11 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 			continue
 		}
 		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			why := cli.Reason(reason.WithTLSAdvice(err, o.Targets[i].Options.TLSConfig != nil))
-			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(why))
+			why := reason.OfKnownServer(err)
+			if !s.connected {
+				why = reason.WithTLSAdvice(err, o.Targets[i].Options.TLSConfig != nil)
+			}
+			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(cli.Reason(why)))
 		}
 	}
 	return nil

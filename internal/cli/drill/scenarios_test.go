@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -117,6 +118,26 @@ func TestADrillOnTheUsersNodesSkipsWhatItCannotDo(t *testing.T) {
 	require.Equal(t, map[string]bool{"one-node": true, "two-nodes": true, "majority": true, "restart": true, "rolling": true, "clock": true, "failover": true,
 		"flush": false, "frozen-node": false, "frozen-majority": false, "slow-node": false, "partition": false, "lost-reply": false,
 		"paused-holder": !canPause, "contend": false}, left)
+}
+
+// The proxy of a stopped container accepts connections, and closes them.
+func TestANodeThatHasAnsweredGetsNoAdviceOnTLS(t *testing.T) {
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer proxy.Close()
+	go func() { // ends with the listener
+		for c, err := proxy.Accept(); err == nil; c, err = proxy.Accept() {
+			_ = c.Close()
+		}
+	}()
+	nodes, err := openUserNodes(t.Context(), cli.NodeList{URLs: []string{proxy.Addr().String()}}, keyspace{}, nodeCommands{}, false)
+	require.NoError(t, err)
+	defer nodes.Close()
+	s := newScenarioRun(t.Context(), newTimeline(io.Discard, nil), nodes, time.Second, &pace{}, redlocktest.NewHistory(), "")
+	s.connected = true
+	err = s.checkReachable(t.Context())
+	require.ErrorContains(t, err, "does not answer")
+	require.NotContains(t, err.Error(), "rediss://")
 }
 
 func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {
