@@ -16,7 +16,7 @@ func (p *Pool) Stats() Stats {
 		Acquired: c.acquired.Load(), Denied: c.denied.Load(), NoQuorum: c.noQuorum.Load(),
 		Renewed: c.renewed.Load(), RenewalsFailed: c.renewalsFailed.Load(), Refilled: c.refilled.Load(), FencesRaised: c.raised.Load(),
 		Lost: c.lost.Load(), Released: c.released.Load(), EventsDropped: p.report.events.droppedCount(),
-		Held: p.env.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
+		Held: p.env.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()), Need: p.need,
 	}
 	for _, a := range p.watchdog.locks.All() {
 		inUseFor, degraded := a.Gauges()
@@ -56,6 +56,7 @@ type Stats struct {
 	OldestHold  time.Duration
 	Waiting     int           // Lock, RLock and MultiLock calls under way
 	MaxLateness time.Duration // the worst delay in starting a renewal
+	Need        int           // how many nodes must grant a lock; see WithQuorum
 	Nodes       []NodeStats   // in the pool's order
 }
 
@@ -63,6 +64,7 @@ type Stats struct {
 type NodeStats struct {
 	Node        string        // address
 	Connected   bool          // a connection is open and in use
+	DialsFail   bool          // that connection works, but new ones keep failing; a Warning says why
 	Down        string        // why the node gets no requests; empty while it is up
 	Queued      int           // requests waiting to be sent
 	Requests    uint64        // requests answered
@@ -98,6 +100,7 @@ func (p *Pool) nodeStats(i int) NodeStats {
 		Node: p.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
 		Timeouts: n.Timeouts, RoundTrip: n.RoundTrip, UndoPending: n.UndoPending, Undone: n.Undone, UndoDropped: n.UndoDropped,
 		Clock: ClockStats(p.voters.Voter(i).ClockStats()), Votes: p.voters.Votes(i), VotesIn: p.voters.VotesIn(i), Subscribed: p.lines.Subscribed(i),
+		DialsFail: n.Connected && p.nodes.All[i].DialsFail(),
 	}
 	if n.Down != nil {
 		s.Down = n.Down.Error()

@@ -82,6 +82,34 @@ func TestALapsedPasswordIsReportedOnceWhileItsConnectionLasts(t *testing.T) {
 	})
 }
 
+func TestStatsShowFailingDialsOnlyBesideAConnection(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		dialsFail := func(p *Pool) (byNode []bool) {
+			for _, n := range p.Stats().Nodes {
+				byNode = append(byNode, n.DialsFail)
+			}
+			return byNode
+		}
+		z := newZone(ps)
+		p := z.pool(t, WithLogger(nil))
+		require.NoError(t, unlocked(p.Lock(bg, "a")))
+		z.point(0, noSuchHost)
+		time.Sleep(11 * time.Second)
+		require.NotContains(t, dialsFail(p), true, "a short failure counts")
+		time.Sleep(20 * time.Second)
+		require.Equal(t, []bool{true, false, false}, dialsFail(p))
+
+		// An idle pool would never see the repair.
+		time.Sleep(2 * time.Minute)
+		z.point(0, ps[0].Dial)
+		require.NotContains(t, dialsFail(p), true, "the pool is idle")
+		busy(t, p)
+		time.Sleep(time.Second)
+		require.True(t, p.Stats().Nodes[0].Connected)
+		require.NotContains(t, dialsFail(p), true, "the pool has connected again")
+	})
+}
+
 func TestLookupsThatFailForAMomentAreNotReported(t *testing.T) {
 	faults := map[string]target{
 		"no such host": noSuchHost,
