@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -31,6 +32,7 @@ type rig struct {
 	tracers   *sdktrace.TracerProvider
 	spans     *tracetest.SpanRecorder
 	metrics   *sdkmetric.ManualReader
+	unwatch   func()
 }
 
 func newRig(t *testing.T, opts ...redlockotel.Option) *rig {
@@ -40,12 +42,13 @@ func newRig(t *testing.T, opts ...redlockotel.Option) *rig {
 	r.telemetry = redlockotel.New(append(opts,
 		redlockotel.WithTracerProvider(r.tracers), redlockotel.WithMeterProvider(meters))...)
 	r.Pool = r.open(t, redlock.WithObserver(r.telemetry.Observer()))
-	t.Cleanup(r.telemetry.Watch(r.Pool))
+	r.unwatch = r.telemetry.Watch(r.Pool)
+	t.Cleanup(r.unwatch)
 	return r
 }
 
 func (r *rig) open(t *testing.T, opts ...redlock.Option) *redlock.Pool {
-	p, err := redlock.Open(r.nodes.URLs(), append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(7*time.Second))...)
+	p, err := redlock.New(r.nodes.Clients(), append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(7*time.Second))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
@@ -213,6 +216,48 @@ func TestAPoolThatWasNeverUsedHasNoDeadNodes(t *testing.T) {
 	require.Eventually(t, func() bool { // a third node may need a moment more
 		return len(r.collect(t)["redlock.node.votes"].Data.(metricdata.Gauge[float64]).DataPoints) == 3
 	}, time.Minute, 10*time.Millisecond)
+}
+
+// gauge returns the values of a gauge by node. A gauge of the pool has the node "".
+func (r *rig) gauge(t *testing.T, name string) map[string]float64 {
+	values := map[string]float64{}
+	gauge, _ := r.collect(t)[name].Data.(metricdata.Gauge[float64])
+	for _, point := range gauge.DataPoints {
+		node, _ := point.Attributes.Value("redlock.node")
+		values[node.AsString()] = point.Value
+	}
+	return values
+}
+
+func TestTheQuorumIsExportedBeforeTheFirstCall(t *testing.T) {
+	for quorum, want := range map[redlock.Quorum]float64{redlock.Majority: 2, redlock.All: 3} {
+		r := newRig(t)
+		r.unwatch()
+		defer r.telemetry.Watch(r.open(t, redlock.WithQuorum(quorum)))()
+		require.Equal(t, map[string]float64{"": want}, r.gauge(t, "redlock.quorum"))
+	}
+}
+
+func TestFailingDialsShowWhileTheConnectionLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		lock, err := r.Lock(bg, "a")
+		require.NoError(t, err)
+		defer func() { _ = lock.Unlock(bg) }()
+		ofNodes := func(a, b, c float64) map[string]float64 {
+			nodes := r.Stats().Nodes
+			return map[string]float64{nodes[0].Node: a, nodes[1].Node: b, nodes[2].Node: c}
+		}
+
+		require.NoError(t, r.nodes.Node(2).RefuseNew(true))
+		time.Sleep(30 * time.Second)
+		require.Equal(t, ofNodes(0, 0, 1), r.gauge(t, "redlock.node.dials.failing"))
+		require.Equal(t, ofNodes(1, 1, 1), r.gauge(t, "redlock.node.votes"))
+
+		require.NoError(t, r.nodes.Node(2).RefuseNew(false))
+		time.Sleep(3 * time.Second)
+		require.Equal(t, ofNodes(0, 0, 0), r.gauge(t, "redlock.node.dials.failing"))
+	})
 }
 
 func TestYourOwnObserverGetsAllEvents(t *testing.T) {
