@@ -1,9 +1,34 @@
 # Prometheus alerts. docs/telemetry.md says how to get the metrics, and docs/operations.md#alerts what to do.
-# They need a scrape interval of 30 s or less. Two numbers follow the library's defaults: 3 s is a tenth of the TTL, and
-# 0.0025 a quarter of the drift factor. 900 s stands for the longest work that you expect under a lock.
+# They need a scrape interval of 30 s or less. Three numbers follow the library's defaults: 1m exceeds the restart delay, 3 s is a
+# tenth of the TTL, and 0.0025 a quarter of the drift factor. 900 s stands for the longest work that you expect under a lock.
 groups:
   - name: redlock
     rules:
+      # The alerts read these three series, so keep them first and in the same group.
+      - record: redlock:quorum
+        # Earlier versions do not export their quorum, and are assumed to need a majority.
+        expr: redlock_quorum or floor(count without (redlock_node) (redlock_node_votes) / 2) + 1
+      - record: redlock:lasting_spare_votes
+        # The votes beyond the quorum. The series exists only while nodes that have had no vote for a minute leave none to spare.
+        # So a server that is back within 10 s pages nobody, as its restart delay takes 45 s. A longer reboot or a replacement
+        # can page: docs/operations.md says what to silence.
+        expr: >-
+          sum without (redlock_node) (redlock_node_votes) - redlock:quorum
+          and
+          count without (redlock_node) (max_over_time(redlock_node_votes[1m]) == 0 and last_over_time(redlock_node_votes[1m] offset 1m) == 0)
+          >= count without (redlock_node) (redlock_node_votes) - redlock:quorum
+      - record: redlock:calls_failing
+        # Calls have lacked a quorum at seven checks in a row, which span three minutes, and no outage of the nodes explains it.
+        # The counter leaves out callers who give up early. They count only if no call gets an answer in time.
+        expr: >-
+          count_over_time((
+          increase(redlock_no_quorum_total[2m]) > 0 or (
+          sum without (redlock_outcome, outcome, redlock_class, error_type) (increase(redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}[2m])) > 0
+          unless
+          sum without (redlock_outcome, outcome, redlock_class) (increase(redlock_acquire_duration_seconds_count{redlock_outcome=~"acquired|held"}[2m])) > 0)
+          )[3m30s:30s]) >= 7
+          unless min_over_time(redlock:lasting_spare_votes[3m]) < 0
+
       - alert: RedlockLockLost
         expr: increase(redlock_lost_total[5m]) > 0
         labels: {severity: page}
@@ -12,36 +37,27 @@ groups:
           action: Its log has a line "lost" with each server's reason. Check what was done before you repeat the work.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-lock-was-lost
       - alert: RedlockNoQuorum
-        # The counter leaves out callers who give up early. They count only if no call gets an answer in time.
-        expr: >-
-          increase(redlock_no_quorum_total[2m]) > 0 or (
-          sum without (redlock_outcome, outcome, redlock_class, error_type) (increase(redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}[2m])) > 0
-          unless
-          sum without (redlock_outcome, outcome, redlock_class) (increase(redlock_acquire_duration_seconds_count{redlock_outcome=~"acquired|held"}[2m])) > 0)
-        for: 3m
+        expr: redlock:lasting_spare_votes < 0 or redlock:calls_failing
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} gets no locks, because too few servers answer"
           action: Look at the servers without a vote. The log says what is wrong with each.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#no-locks-are-granted
       - alert: RedlockNextFailureStopsLocks
-        # A node counts after a minute, which is longer than its restart delay. So a rolling restart pages nobody.
-        expr: >-
-          count without (redlock_node) (max_over_time(redlock_node_votes[1m]) == 0 and redlock_node_votes offset 1m == 0)
-          >= floor((count without (redlock_node) (redlock_node_votes) - 1) / 2)
+        expr: redlock:lasting_spare_votes == 0 unless redlock:calls_failing
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} servers have no vote for {{ $labels.instance }}: if one more fails, nobody gets a lock"
-          action: Repair these servers now, and restart no other.
+          summary: "{{ $labels.instance }} has no vote to spare: if one more server fails, nobody gets a lock"
+          action: Repair the servers without a vote now, and restart no other.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-node-has-no-vote
       - alert: RedlockServerWithoutVote
-        # A server at its memory limit refuses locks on and off.
-        expr: redlock_node_votes == 0 or (redlock_node_votes and changes(redlock_node_votes[15m]) > 5)
+        # A server at its memory limit refuses locks on and off. One that takes no new connections has no vote for any new process.
+        expr: redlock_node_votes == 0 or (redlock_node_votes and changes(redlock_node_votes[15m]) > 5) or redlock_node_dials_failing == 1
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.redlock_node }} has no vote for {{ $labels.instance }}, or keeps losing it"
-          action: The log line "vote_lost" or "node_lost" says why.
+          summary: "{{ $labels.redlock_node }} has no vote for {{ $labels.instance }}, keeps losing it, or will lose it because new connections fail"
+          action: The log line "vote_lost", "node_lost" or "new connections fail" says why.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-node-has-no-vote
       - alert: RedlockClockStepped
         expr: increase(redlock_clock_steps_total[15m]) > 0

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -77,7 +76,7 @@ func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
 	for _, name := range exported {
 		known = append(known, ofHistogram.ReplaceAllString(name, ""))
 	}
-	for _, file := range []string{"../../docs/grafana.json", "../../docs/alerts.yaml", "testdata/alerts_test.yaml", "../../docs/telemetry.md"} {
+	for _, file := range []string{"../../docs/grafana.json", "../../docs/alerts.yaml", "testdata/alerts_test.yaml", "pages_test.go", "../../docs/telemetry.md"} {
 		named := metricName.FindAllString(read(t, file), -1)
 		require.NotEmpty(t, named, file)
 		for _, name := range named {
@@ -91,9 +90,7 @@ func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
 
 func TestEachAlertFires(t *testing.T) {
 	t.Parallel()
-	requireCommand(t, "promtool")
-	out, err := exec.Command("promtool", "test", "rules", "testdata/alerts_test.yaml").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	testRules(t, "testdata/alerts_test.yaml")
 	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(read(t, "../../docs/alerts.yaml"), -1)
 	require.NotEmpty(t, alerts)
 	for _, a := range alerts {

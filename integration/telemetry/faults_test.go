@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -63,7 +64,8 @@ var faults = map[string]fault{
 		proxy.Delay(400 * time.Millisecond)
 		s.leadTo(proxy.Addr())
 	}},
-	"a password": {says: "NOAUTH", begin: func(s *site) { s.leadTo(s.another(servers.WithPassword("secret")).Addr()) }},
+	"a password":                             {says: "NOAUTH", begin: func(s *site) { s.leadTo(s.another(servers.WithPassword("secret")).Addr()) }},
+	"a password, while the connection lasts": {begin: deny(">secret"), says: "^$"},
 	"TLS": {says: "hung up", begin: func(s *site) {
 		_, addr := servers.StartTLS(s.t, servers.NewCertificate(s.t))
 		s.leadTo(addr)
@@ -208,6 +210,10 @@ func TestAlertsFireForFaultsAndOnlyForThem(t *testing.T) {
 	victims, restarted := addVictims(t, m), newSite(t)
 	rolling := m.add("a rolling restart", restarted.opener())
 	every(t, time.Second, func(ctx context.Context) { rolling.pay(ctx, "a", 0) })
+	busySite, idleSite := newSite(t), newSite(t)
+	busy, idle := m.add("an outage", busySite.opener()), m.add("an outage, quiet", idleSite.opener())
+	every(t, time.Second, func(ctx context.Context) { busy.pay(ctx, "a", 0) })
+	rig.AwaitVotes(t, idle.pool(), 0, 1, 2)
 	addHealthy(t, m)
 	for _, v := range victims {
 		rig.AwaitVotes(t, v.pool(), 0, 1, 2)
@@ -222,7 +228,13 @@ func TestAlertsFireForFaultsAndOnlyForThem(t *testing.T) {
 		assert.Len(c, query(c, "redlock_node_votes == 1"), 3*len(m.targets))
 	}, 2*time.Minute, time.Second)
 
-	// 2. The faults last for longer than any rule waits. One site is restarted as the runbook says.
+	// 2. The faults last for longer than any rule waits. One site is restarted as the runbook says,
+	// and two lose all their servers.
+	for _, server := range slices.Concat(busySite.All(), idleSite.All()) {
+		server.Kill()
+	}
+	_, err := idle.pool().TryLock(bg, "a")
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	for _, v := range victims {
 		v.begin(v.site)
 		if v.quiet {
@@ -248,6 +260,10 @@ func TestAlertsFireForFaultsAndOnlyForThem(t *testing.T) {
 		assert.Regexp(t, v.says, n.Down+n.NoVote, name)
 		assert.Len(t, query(t, `ALERTS{alertstate="firing", site=%q, alertname=%q}`, name, cmp.Or(v.alert, withoutVote)), 1, name)
 		assert.NotContains(t, query(t, everFired, name), "map[alertname:RedlockNoQuorum]", name)
+	}
+	for _, name := range []string{"an outage", "an outage, quiet"} {
+		assert.Len(t, query(t, `ALERTS{alertstate="firing", site=%q, alertname="RedlockNoQuorum"}`, name), 1, name)
+		assert.NotContains(t, query(t, everFired, name), "map[alertname:RedlockNextFailureStopsLocks]", name)
 	}
 	assert.Empty(t, query(t, everFired, "a rolling restart"))
 	assert.Empty(t, query(t, everFired, "healthy"))

@@ -11,7 +11,9 @@ tests:
       - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '1x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="3"}', values: '1x40'}
+      - {series: 'redlock_quorum{instance="a"}', values: '3x40'}
       - {series: 'redlock_node_up{instance="a",redlock_node="1"}', values: '1x40'}
+      - {series: 'redlock_node_dials_failing{instance="a",redlock_node="1"}', values: '0x40'}
       - {series: 'redlock_node_undo_pending{instance="a",redlock_node="1"}', values: '0 3 0x38'}
       - {series: 'redlock_node_undo_dropped_total{instance="a",redlock_node="1"}', values: '2x40'}
       - {series: 'redlock_node_clock_rate_ratio{instance="a",redlock_node="1"}', values: '-0.0001x40'}
@@ -104,7 +106,19 @@ tests:
     interval: 30s
     input_series: [{series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x10 0x40'}]
     promql_expr_test:
-      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 6m30s, exp_samples: [{labels: '{alertname="RedlockNextFailureStopsLocks"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 6m30s, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
+
+  - name: new connections to one server fail, and to another only for a moment
+    interval: 30s
+    input_series:
+      - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x40'}
+      - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '1x40'}
+      - {series: 'redlock_node_dials_failing{instance="a",redlock_node="1"}', values: '0 1x39'}
+      - {series: 'redlock_node_dials_failing{instance="a",redlock_node="2"}', values: '0 1 1 1 0x36'}
+    promql_expr_test:
+      - expr: 'count by (alertname, redlock_node) (max_over_time(ALERTS{alertstate="firing"}[5m]))'
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="RedlockServerWithoutVote",redlock_node="1"}', value: 1}]
 
   - name: a clock steps
     interval: 30s
