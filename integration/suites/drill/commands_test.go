@@ -118,6 +118,13 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	require.Contains(t, r.Stdout.String(), "start it by hand")
 }
 
+func TestANodeThatAnswersIsNotCalledStopped(t *testing.T) {
+	t.Parallel()
+	r := launch(t, "one-node --settle 0"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 3)), "--stop-cmd", "false {node}", "--start-cmd", "false {node}")
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 3: exit status 1", "answers, despite --start-cmd for node 3: exit status 1")
+	require.NotContains(t, r.Stdout.String()+r.Stderr.String(), "still stopped")
+}
+
 func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t, 5)

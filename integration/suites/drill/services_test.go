@@ -119,8 +119,11 @@ func TestADrillLeavesAnIdleServiceItsVotes(t *testing.T) {
 			t.Parallel()
 			g := newTeam(t, n)
 			s := newService(t, g.urls(""), briefGuard, redlock.WithKeyPrefix("lock:billing:"))
-			g.drill(scenarios+" --prefix lock:billing:", "").RequireExit(cli.ExitOK)
+			files := newFiles(t)
+			r := g.drill(scenarios+" --prefix lock:billing:"+files.flags(), "")
+			r.RequireExit(cli.ExitOK)
 			s.requireVotes()
+			files.requireBesideTheVerdict(r, "lock:billing:", "services with other key prefixes")
 		})
 	}
 }

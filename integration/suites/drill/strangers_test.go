@@ -73,7 +73,10 @@ func TestADrillWritesNothingUnderThePrefixOfOtherServices(t *testing.T) {
 			files.requireBesideTheVerdict(r, c.says)
 			beforehand, _, _ := strings.Cut(oneLine(r.Stdout.String()), "1 of 1: one-node")
 			require.Contains(t, beforehand, c.says)
-			require.NotContains(t, r.Stdout.String(), "grant it")
+			require.NotRegexp(t, "grant it|no AOF", r.Stdout.String())
+			if c.ofDrill < c.ofService {
+				require.Contains(t, beforehand, "relies on --settle 0s; their restart delay is 5s")
+			}
 			require.Equal(t, c.guard > 0 && c.marker == "", strings.Contains(oneLine(r.Stdout.String()), "run redlock ready --wait"),
 				"redlock ready shuts out clients with best effort, and those of the first format")
 
@@ -97,6 +100,17 @@ func TestADrillThatStopsNoServerWritesNothingForTheServices(t *testing.T) {
 	r.RequireExit(cli.ExitOK)
 	require.Nil(t, g.stored(2, "lock:"))
 	files.requireBesideTheVerdict(r, "they use these nodes", "it had no vote for your services", "the drill has caused none")
+}
+
+// The server's file of settings may differ from those that it ran with.
+func TestRollingEndsAtANodeThatGetsNoVoteBack(t *testing.T) {
+	t.Parallel()
+	g, files := newTeam(t, 3), newFiles(t)
+	r := g.drill("rolling"+files.flags(), "", "--start-cmd", g.script()+" start {port} '--maxmemory 100mb --maxmemory-policy allkeys-lru'")
+	r.RequireExit(cli.ExitFailed)
+	require.Contains(t, r.Stdout.String(), "FAILED  vote-back")
+	require.Len(t, g.stops(), 1)
+	files.requireBesideTheVerdict(r, "most servers have no AOF")
 }
 
 // The servers may have been restarted by the last drill.

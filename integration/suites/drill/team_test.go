@@ -53,7 +53,7 @@ dir=` + g.dir + `/$2
 case $1 in
 start)
 	mkdir -p "$dir"
-	redis-server --port "$2" --bind 127.0.0.1 --aclfile '` + acl + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
+	redis-server --port "$2" --bind 127.0.0.1 --aclfile '` + acl + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log" $3
 	for i in $(seq 500); do [ -s "$dir/pid" ] && exit 0; sleep 0.02; done; exit 1 ;;
 stop)
 	echo "$2" >>` + g.dir + `/done

@@ -20,7 +20,7 @@ func (o *drillOptions) advice() string {
 	case v.kind == bestEffortServices, v.agreed.Legacy: // redlock ready would shut these out
 		return ""
 	case v.kind == unknownServices:
-		return why + "if yours have a restart guard, run redlock ready --wait 2m with their nodes and settings"
+		return why + "if yours have a restart guard, run redlock ready --wait " + readyWait(v) + " with their nodes and settings"
 	default:
 		return why + "once all servers are up, run " + readyCommand(o.flags, v)
 	}
@@ -29,11 +29,7 @@ func (o *drillOptions) advice() string {
 // readyCommand returns the command line of redlock ready for guarded services. It repeats the
 // drill's flags, of which none may have a password.
 func readyCommand(given *pflag.FlagSet, v *services) string {
-	wait := "2m"
-	if v.patience() > 2*time.Minute {
-		wait = v.patience().String()
-	}
-	words := []string{"redlock", "ready", "--wait", wait}
+	words := []string{"redlock", "ready", "--wait", readyWait(v)}
 	add := func(flag string, value any) { words = append(words, "--"+flag, shellWord(fmt.Sprint(value))) }
 	lists, _ := given.GetStringArray("nodes")
 	for _, list := range lists {
@@ -54,6 +50,14 @@ func readyCommand(given *pflag.FlagSet, v *services) string {
 		add("quorum", v.agreed.Need)
 	}
 	return strings.Join(words, " ")
+}
+
+// readyWait returns the manual's value of --wait, unless the services need longer.
+func readyWait(v *services) string {
+	if v.patience() > 2*time.Minute {
+		return v.patience().String()
+	}
+	return "2m"
 }
 
 var plainWord = regexp.MustCompile(`^[\w./:,-]+$`)

@@ -3,6 +3,7 @@ package drill
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,7 @@ type drilledNode struct {
 	Name    string `json:"name"`
 	Master  string `json:"master,omitempty"`  // its address, if a cluster or Sentinels name it
 	Version string `json:"version,omitempty"` // of the server
+	hasAOF  bool
 }
 
 type servicesJSON struct {
@@ -48,38 +50,44 @@ func newEvidence(ttl time.Duration) *evidence {
 
 // setUserNodes makes it the evidence of a drill that will play these scenarios on the user's nodes.
 func (e *evidence) setUserNodes(nodes []drilledNode, p *pace, planned []scenario) {
-	v, disturbs, failsOver := p.services, false, false
-	for _, sc := range planned {
-		disturbs, failsOver = disturbs || sc.disturbsServers(), failsOver || sc.failsOver()
-	}
-	e.Embedded, e.Nodes, e.Services = false, nodes, &servicesJSON{Prefix: v.prefix(), Kind: v.kind}
+	v := p.services
+	e.Embedded, e.Nodes = false, nodes
 	e.NotCovered = []string{"your services' code, settings and network: the drill has its own clients and keys"}
-	if failsOver {
-		e.NotCovered = append(e.NotCovered, "a replica that lags, or an old master that is cut off, unless --failover-cmd causes that")
-	}
-
-	under := fmt.Sprintf("under the key prefix %q", v.prefix())
-	switch v.kind {
-	case guardedServices:
-		e.Services.Text = fmt.Sprintf("they use these nodes %s, with a restart delay of %v", under, v.restartDelay())
-		if disturbs {
-			e.Services.Text += "; the drill waits for their votes before and after each fault"
-		}
-		if failsOver && v.spareNodes() == 0 {
-			e.warn("your services need every node, so a failover can stop their new locks for %v", v.restartDelay())
-		}
-	case bestEffortServices:
-		e.Services.Text = "they use best effort " + under
+	e.Services = &servicesJSON{Prefix: v.prefix(), Kind: v.kind, Text: v.describe()}
+	if v.kind == bestEffortServices {
 		e.warn("the result does not hold for your services, because they use best effort and the drill does not: " +
 			"any restart or failover, also one of this drill, can give their locks a second owner")
-	case unknownServices:
-		e.Services.Text = fmt.Sprintf("not checked %s, because %s", under, v.why)
-		if disturbs {
-			e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
-				"if they use best effort, the result does not hold for them", p.settle)
+	}
+	if slices.ContainsFunc(planned, scenario.disturbsServers) {
+		e.addPace(p)
+	}
+	if slices.ContainsFunc(planned, scenario.failsOver) {
+		e.NotCovered = append(e.NotCovered, "a replica that lags, or an old master that is cut off, unless --failover-cmd causes that")
+		if v.areGuarded() && v.spareNodes() == 0 {
+			e.warn("your services need every node, so a failover can stop their new locks for %v", v.restartDelay())
 		}
 	}
+	forgetful := slices.DeleteFunc(slices.Clone(nodes), func(n drilledNode) bool { return n.hasAOF })
+	if len(forgetful) >= majorityOf(len(nodes)) && slices.ContainsFunc(planned, func(sc scenario) bool { return sc.restartsMost }) {
+		e.warn("most servers have no AOF, so their restarts can end the minimum hold of a job (--once, --min-hold), which may then run again")
+	}
 	e.Warnings = append(e.Warnings, v.warnings...)
+}
+
+// addPace says which services the drill protects from the faults of their servers.
+func (e *evidence) addPace(p *pace) {
+	switch v := p.services; {
+	case v.kind == guardedServices:
+		e.Services.Text += "; the drill waits for their votes before and after each fault"
+		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards")
+	case v.kind == bestEffortServices: // these need no vote
+	case v.hasStoredSettings():
+		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
+			"their restart delay is %v", p.settle, v.restartDelay())
+	default:
+		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
+			"if they use best effort, the result does not hold for them", p.settle)
+	}
 }
 
 // addFaults adds what has come of the faults of the user's servers. advice is what the user has to

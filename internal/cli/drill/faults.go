@@ -101,20 +101,26 @@ func (s *scenarioRun) startStopped() error {
 	if s.maxStopped == 0 {
 		return nil
 	}
+	ctx := context.WithoutCancel(s.ctx)
+	o, real := s.nodes.(*userNodes)
 	defer s.timeline.await("the stopped nodes to start", 0)()
 	var errs []error
 	for i := range s.nodes.Len() {
 		if !s.stopped[i] {
 			continue
 		}
-		if err := s.startNode(i); err != nil {
+		switch err := s.startNode(i); {
+		case err == nil:
+			s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
+		case real && o.ping(ctx, i) == nil: // both commands may have failed for one reason
+			delete(s.stopped, i)
+			errs = append(errs, fmt.Errorf("node %d (%s) answers, despite %w", i+1, s.nodes.Addr(i), err))
+		default:
 			s.timeline.event(time.Now(), red, "NOT STARTED", "node %d is still stopped: start it by hand", i+1)
 			errs = append(errs, fmt.Errorf("node %d (%s) is still stopped: %w", i+1, s.nodes.Addr(i), err))
-			continue
 		}
-		s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
 	}
-	if err := s.checkReachable(context.WithoutCancel(s.ctx)); err != nil {
+	if err := s.checkReachable(ctx); err != nil {
 		s.timeline.event(time.Now(), red, "NOT REACHABLE", "%v: if --stop-cmd has stopped it by mistake, start it by hand", err)
 		errs = append(errs, err)
 	}

@@ -17,6 +17,7 @@ type scenario struct {
 	needs         []capability
 	singleNode    bool            // one node is enough
 	pausesProcess bool            // it pauses a process with SIGSTOP
+	restartsMost  bool            // it restarts a majority, together or in turn
 	maxStopped    func(n int) int // how many of n nodes it stops at the same time; nil: none
 	estimate      estimator
 	run           func(s *scenarioRun) error
@@ -48,10 +49,10 @@ var scenarios = []scenario{
 	{name: "two-nodes", text: "the largest minority of the nodes is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: minorityOf,
 		estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
 	{name: "majority", text: "a majority is stopped: the lock is lost by its deadline, and nobody gets it until the nodes are back",
-		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
+		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
 	{name: "restart", text: "a node restarts and may forget a lock: no other client may get the lock with its vote",
-		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(6), run: withClients(forgetLock)},
-	{name: "rolling", text: "all nodes restart, one after the other, while a lock is held", needs: []capability{canStop}, maxStopped: one,
+		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(6), run: withClients(forgetLock)},
+	{name: "rolling", text: "all nodes restart, one after the other, while a lock is held", needs: []capability{canStop}, restartsMost: true, maxStopped: one,
 		estimate: func(n int, ttl, pause time.Duration) time.Duration {
 			return time.Duration(2*n)*ttl + time.Duration(n-1)*pause
 		}, run: withContender(rolling)},

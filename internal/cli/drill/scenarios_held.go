@@ -46,13 +46,16 @@ func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *co
 		if err := s.start(i); err != nil {
 			return err
 		}
-		if s.rejoins(i, a, b, lock) {
+		back := s.rejoins(i, a, b, lock)
+		if back {
 			steady++
 		}
 		if s.ctx.Err() != nil {
 			return s.ctx.Err()
 		}
-		if lock.Err() != nil || i == n-1 { // without the lock, the rest would show nothing
+		// Beside a node without a vote, the next stop could be an outage. Without the lock, it would
+		// show nothing.
+		if !back || lock.Err() != nil || i == n-1 {
 			break
 		}
 		if err := s.afterFault(); err != nil {
@@ -63,7 +66,7 @@ func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *co
 		}
 	}
 	s.promise("vote-back", "each node gets its vote and the lock back, after about a TTL", steady == n)
-	s.promise("held", "the lock is held all the time, although each node has restarted once", lock.Check())
+	s.promise("held", "the lock is held all the time, while the nodes restart", lock.Check())
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)
 	return nil

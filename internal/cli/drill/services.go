@@ -3,6 +3,7 @@ package drill
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -41,6 +42,19 @@ const (
 
 // areGuarded returns whether the drill waits for the services' votes. v may be nil.
 func (v *services) areGuarded() bool { return v != nil && v.kind == guardedServices }
+
+// describe says what the survey has found.
+func (v *services) describe() string {
+	switch v.kind {
+	case guardedServices:
+		return fmt.Sprintf("they use these nodes under the key prefix %q, with a restart delay of %v", v.prefix(), v.restartDelay())
+	case bestEffortServices:
+		return fmt.Sprintf("they use best effort under the key prefix %q", v.prefix())
+	}
+	return fmt.Sprintf("not checked under the key prefix %q, because %s", v.prefix(), v.why)
+}
+
+func (v *services) hasStoredSettings() bool { return v.agreed.Nodes > 0 }
 
 func (v *services) prefix() string { return v.nodes.List.Prefix }
 

@@ -173,6 +173,7 @@ func (o *userNodes) describe(ctx context.Context) []drilledNode {
 	for i, c := range o.Clients {
 		all.Go(func() {
 			nodes[i] = drilledNode{Name: o.Addr(i), Version: serverinfo.Summarize(c.Info(ctx, "server").Val()).Version}
+			nodes[i].hasAOF = c.InfoMap(ctx, "persistence").Item("Persistence", "aof_enabled") == "1"
 			if o.follows(i) {
 				nodes[i].Master, _ = o.serverAddr(ctx, i)
 			}
