@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
@@ -13,65 +12,59 @@ import (
 var errEndedEarly = commitUnknown("the transaction ended while the function of Tx ran: by its own COMMIT or ROLLBACK, by DDL, " +
 	"or by an error that it did not return")
 
-// transaction is a sql.Tx that its caller's ctx does not end, with the connection that it runs on.
+// source is where Tx and TxPgx get their connections.
+type source interface {
+	// size returns how many connections the pool has, and how many of them are idle.
+	size() (open, idle int)
+	newLink(ctx context.Context, idleLimit time.Duration) (link, error)
+}
+
+// link is one transaction of database/sql or of pgx, with the connection that it runs on. Its user
+// must call end, even if begin fails.
+type link interface {
+	// begin sends BEGIN. The end of ctx does not end the transaction. The error matches
+	// driver.ErrBadConn if the connection was dead, and the source may have a better one.
+	begin(ctx context.Context) error
+	queryRow(ctx context.Context, query string, args ...any) Row
+	// mark comes between the claim and the caller's function.
+	mark(ctx context.Context) error
+	// identity is the value by which a claim inside the function finds its transaction.
+	identity() any
+
+	// end calls finish with a ctx that the caller cannot cancel, and gives the connection back. It
+	// returns errNoAnswer after the commit timeout. Only finish calls the methods below.
+	end(finish func(context.Context) error) error
+	// The checks fail if the transaction has ended, where COMMIT and ROLLBACK would not say so.
+	// checkCommit also fails if the transaction cannot be committed.
+	checkCommit(ctx context.Context) error
+	checkRollback(ctx context.Context) error
+	commit(ctx context.Context) error
+	rollback(ctx context.Context) error
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// transaction ends a link, and says what is known of the outcome.
 type transaction struct {
 	store     *Store
-	conn      *sql.Conn
-	session   session
+	link      link
 	idleLimit time.Duration // 0: none
-	// life is the context at whose end database/sql rolls back, and a driver may abandon a COMMIT.
-	life  context.Context
-	abort context.CancelFunc
-
-	tx      *sql.Tx   // nil until begin has succeeded
-	claimed time.Time // when the caller's function could begin
-	ended   bool
-}
-
-func newTransaction(ctx context.Context, s *Store, conn *sql.Conn, idleLimit time.Duration) *transaction {
-	t := &transaction{store: s, conn: conn, session: s.dialect.session(s.db, conn, idleLimit), idleLimit: idleLimit}
-	t.life, t.abort = context.WithCancel(context.WithoutCancel(ctx))
-	return t
-}
-
-// begin sends BEGIN. ctx can interrupt that, and nothing later.
-func (t *transaction) begin(ctx context.Context) (err error) {
-	if err := execIfAny(ctx, t.conn, t.session.enter); err != nil {
-		return err
-	}
-	stop := context.AfterFunc(ctx, t.abort)
-	t.tx, err = t.conn.BeginTx(t.life, &sql.TxOptions{Isolation: t.store.isolation})
-	if !stop() {
-		return ctx.Err()
-	}
-	return err
+	claimed   time.Time     // when the caller's function could begin
+	ended     bool
 }
 
 // commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain
 // that it is not.
 func (t *transaction) commit() error {
-	err := t.end(func() error {
-		if err := t.verify(t.session.beforeCommit); err != nil {
-			_ = t.tx.Rollback()
+	err := t.end(func(ctx context.Context) error {
+		if err := t.link.checkCommit(ctx); err != nil {
+			_ = t.link.rollback(ctx)
 			return t.commitError(err, false)
 		}
-		return t.commitError(t.tx.Commit(), true)
+		return t.commitError(t.link.commit(ctx), true)
 	})
 	if errors.Is(err, errNoAnswer) {
 		return commitUnknown(fmt.Sprint("no answer within ", t.store.commitTimeout))
-	}
-	return err
-}
-
-// verify fails if the transaction has failed or ended, where COMMIT and ROLLBACK would not say so.
-// check is a statement of the session.
-func (t *transaction) verify(check string) error {
-	if status, _ := pgxStatus(t.conn); status == pgxIdle {
-		return sql.ErrTxDone
-	}
-	err := execIfAny(t.life, t.tx, check)
-	if err != nil && t.session.excuses != nil && t.session.excuses(err) {
-		return nil
 	}
 	return err
 }
@@ -96,12 +89,12 @@ func (t *transaction) commitError(err error, sent bool) error {
 // fail rolls back after an error of the caller's function. It adds ErrCommitUnknown if the
 // transaction had ended before, because a part of the work may be committed then.
 func (t *transaction) fail(cause error) error {
-	err := t.end(func() error {
+	err := t.end(func(ctx context.Context) error {
 		var checked error
 		if !IsConflict(cause) { // on MySQL that has ended it, with a rollback
-			checked = t.verify(t.session.beforeRollback)
+			checked = t.link.checkRollback(ctx)
 		}
-		rolledBack := t.tx.Rollback()
+		rolledBack := t.link.rollback(ctx)
 		if t.endedEarly(checked) {
 			return checked
 		}
@@ -139,64 +132,10 @@ func (t *transaction) rollback() error {
 	if t.ended {
 		return nil
 	}
-	return t.end(func() error {
-		if t.tx == nil {
-			return nil
-		}
-		return t.tx.Rollback()
-	})
+	return t.end(t.link.rollback)
 }
 
-var errNoAnswer = errors.New("no answer")
-
-// end runs finish, and gives the connection back. Not every driver lets a ctx interrupt that, so it
-// has a goroutine, which end leaves behind with errNoAnswer after the commit timeout. The goroutine
-// then keeps its connection until the driver gives up.
-func (t *transaction) end(finish func() error) error {
+func (t *transaction) end(finish func(context.Context) error) error {
 	t.ended = true
-	defer t.abort()
-	outcome, released := make(chan error, 1), make(chan struct{})
-	go func() {
-		defer close(released)
-		err := finish()
-		outcome <- err
-		t.release(err == nil)
-	}()
-	select {
-	case <-released:
-	case <-time.After(t.store.commitTimeout):
-	}
-	select {
-	case err := <-outcome:
-		return err
-	default:
-		return errNoAnswer
-	}
-}
-
-// release returns the connection to the pool with the settings that it had, or else closes it.
-// After a failure a transaction may still be open, and MySQL would commit it when autocommit is
-// restored.
-func (t *transaction) release(finished bool) {
-	if t.session.leave != "" && (!finished || execIfAny(t.life, t.conn, t.session.leave) != nil) {
-		t.discard()
-	}
-	_ = t.conn.Close()
-}
-
-// discard closes the connection, which then does not return to the pool.
-func (t *transaction) discard() {
-	_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
-}
-
-type execer interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
-
-func execIfAny(ctx context.Context, on execer, statement string) error {
-	if statement == "" {
-		return nil
-	}
-	_, err := on.ExecContext(ctx, statement)
-	return err
+	return t.link.end(finish)
 }

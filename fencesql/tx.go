@@ -46,29 +46,39 @@ import (
 //
 // A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see
 // WithStrict.
+//
+// Read locks and permits are checked in step 3, but not fenced. A slow commit under a read lock can
+// land after the next writer has read. To keep payments out of an end-of-day close, use a shared
+// lock of the database instead: on PostgreSQL at READ COMMITTED, begin fn with
+// pg_advisory_xact_lock_shared in each payment, and with pg_advisory_xact_lock in the close.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")
 	}
+	return s.transact(ctx, sqlSource{s}, func(ctx context.Context, l link) error { return fn(ctx, l.(*sqlLink).tx) })
+}
+
+// transact is Tx and TxPgx, once their arguments are checked.
+func (s *Store) transact(ctx context.Context, from source, fn func(context.Context, link) error) error {
 	c, err := s.newOutermostClaim(ctx)
 	if err != nil {
 		return err
 	}
-	t, err := s.begin(ctx, c)
+	t, err := s.begin(ctx, from, c)
 	if err != nil {
 		s.catchUp(ctx, c, queryRowOf(s.db), err)
 		return err
 	}
 	defer t.rollback() // after a panic
-	if err := s.run(ctx, c, t.tx, fn); err != nil {
+	if err := s.run(ctx, c, t.link, fn); err != nil {
 		return t.fail(err)
 	}
 	return t.commit()
 }
 
 // run calls fn, and returns why the transaction must not be committed.
-func (s *Store) run(ctx context.Context, c *claim, tx *sql.Tx, fn func(context.Context, *sql.Tx) error) error {
-	inner, err := txscope.Run(ctx, tx, tokensOf(c.locks), func(ctx context.Context) error { return fn(ctx, tx) })
+func (s *Store) run(ctx context.Context, c *claim, l link, fn func(context.Context, link) error) error {
+	inner, err := txscope.Run(ctx, l.identity(), tokensOf(c.locks), func(ctx context.Context) error { return fn(ctx, l) })
 	if inner.Refused != nil && !errors.Is(err, inner.Refused) {
 		return errors.Join(inner.Refused, err)
 	}
@@ -92,9 +102,9 @@ const (
 // begin returns a transaction that has made the claim. Above READ COMMITTED, a claim that has
 // waited for another transaction fails, because its snapshot lacks what that one wrote. Nothing has
 // run yet, so begin tries again.
-func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
+func (s *Store) begin(ctx context.Context, from source, c *claim) (*transaction, error) {
 	for attempt := 1; ; attempt++ {
-		t, err := s.beginOnLiveConn(ctx, c)
+		t, err := s.beginOnLiveConn(ctx, from, c)
 		if !IsConflict(err) || attempt == claimAttempts {
 			return t, err
 		}
@@ -106,50 +116,48 @@ func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
 }
 
 // beginOnLiveConn skips dead connections, which fill the pool after a restart of the database. It
-// gives up if new connections are bad, too. database/sql does not say whether a connection is new,
-// but logs in only when none is idle. Other callers may keep refilling the pool, so the pool's size
-// at the start is a second limit.
-func (s *Store) beginOnLiveConn(ctx context.Context, c *claim) (*transaction, error) {
-	pool := s.db.Stats()
-	for tries, logins := pool.OpenConnections+maxLogins, maxLogins; ; pool = s.db.Stats() {
-		conn, err := s.db.Conn(ctx)
+// gives up if new connections are bad, too. A pool does not say whether a connection is new, but
+// logs in only when none is idle. Other callers may keep refilling the pool, so the pool's size at
+// the start is a second limit.
+//
+// The error cannot promise that a new connection was tried, because a *sql.DB from pgx's
+// OpenDBFromPool never has idle ones: its "logins" draw on the pool below.
+func (s *Store) beginOnLiveConn(ctx context.Context, from source, c *claim) (*transaction, error) {
+	open, idle := from.size()
+	for tries, logins := 1, 0; ; tries++ {
+		l, err := from.newLink(ctx, c.idleLimit)
 		if err != nil { // database/sql has already repeated a bad login
 			return nil, c.failed(ctx, withoutDSN(err))
 		}
-		t, err := s.beginOn(ctx, conn, c)
+		t, err := s.beginOn(ctx, l, c)
 		if !errors.Is(err, driver.ErrBadConn) {
 			return t, err
 		}
-		tries--
-		if pool.Idle == 0 {
-			logins--
+		if idle == 0 {
+			logins++
 		}
-		if tries == 0 || logins == 0 {
-			return nil, fmt.Errorf("%w (new connections fail, too: the database may be down or read-only)", err)
+		if tries == open+maxLogins || logins == maxLogins {
+			return nil, fmt.Errorf("%w (%d connections in a row have failed: the database may have just restarted, or be down or read-only)", err, tries)
 		}
+		_, idle = from.size()
 	}
 }
 
-// beginOn makes the claim on conn. If it fails, it gives conn back.
-func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *transaction, err error) {
-	t := newTransaction(ctx, s, conn, c.idleLimit)
+// beginOn makes the claim on l. If it fails, it gives the connection back.
+func (s *Store) beginOn(ctx context.Context, l link, c *claim) (_ *transaction, err error) {
+	t := &transaction{store: s, link: l, idleLimit: c.idleLimit}
 	defer func() {
 		if err != nil {
 			_ = t.rollback()
 		}
 	}()
-	began := time.Now()
-	if err := t.begin(ctx); err != nil {
-		if wasDead(err, time.Since(began)) {
-			t.discard() // pgx would leave it in the pool
-			err = fmt.Errorf("%w: %w", driver.ErrBadConn, err)
-		}
+	if err := l.begin(ctx); err != nil {
 		return nil, c.failed(ctx, err)
 	}
-	if err := s.raise(ctx, c, queryRowOf(t.tx)); err != nil {
+	if err := s.raise(ctx, c, l.queryRow); err != nil {
 		return nil, err
 	}
-	if err := execIfAny(ctx, t.tx, t.session.mark); err != nil {
+	if err := l.mark(ctx); err != nil {
 		return nil, c.failed(ctx, err)
 	}
 	t.claimed = time.Now()

@@ -269,7 +269,7 @@ func TestTheClaimGivesUpAfterManyConflicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, s := newFake(t, Postgres)
 		f.failAt("WITH", postgresError("40001"))
-		_, err := s.begin(t.Context(), lockless())
+		_, err := s.begin(t.Context(), sqlSource{s}, lockless())
 		require.True(t, IsConflict(err))
 		require.Equal(t, slices.Repeat([]string{"BEGIN", "WITH", "ROLLBACK"}, claimAttempts), f.sent)
 	})
@@ -301,7 +301,7 @@ func TestTheClaimGivesUpAtOnceIfNewConnectionsAreBad(t *testing.T) {
 			f.logins, f.refusal = 0, c.refusal
 			f.failAt("BEGIN", c.begin)
 			began := time.Now()
-			_, err := s.begin(t.Context(), lockless())
+			_, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.ErrorIs(t, err, driver.ErrBadConn, name)
 			require.Equal(t, 3, f.logins, "logins with %s", name)
 			require.Zero(t, time.Since(began), name)
@@ -319,7 +319,7 @@ func TestTheClaimGivesUpIfOthersRefillThePool(t *testing.T) {
 			fillPool(t, s, 2)
 			return driver.ErrBadConn
 		}
-		_, err := s.begin(t.Context(), lockless())
+		_, err := s.begin(t.Context(), sqlSource{s}, lockless())
 		require.ErrorIs(t, err, driver.ErrBadConn)
 	})
 }
@@ -336,7 +336,7 @@ func TestDeadPooledConnectionsFailNoClaim(t *testing.T) {
 				return nil
 			}
 			began := time.Now()
-			tx, err := s.begin(t.Context(), lockless())
+			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err, "%d dead connections", dead)
 			require.NoError(t, tx.commit())
 			require.Zero(t, time.Since(began))
@@ -368,7 +368,7 @@ func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 				time.Sleep(c.after)
 				return c.err
 			}
-			tx, err := s.begin(t.Context(), lockless())
+			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			if !c.repeated {
 				require.ErrorIs(t, err, c.err, name)
 				require.Equal(t, []string{"BEGIN"}, f.sent, name)
@@ -390,7 +390,7 @@ func TestTheContextInterruptsBegin(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := s.begin(ctx, lockless())
+		_, err := s.begin(ctx, sqlSource{s}, lockless())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Zero(t, s.db.Stats().InUse)
 	})
@@ -406,7 +406,7 @@ func TestTheEndOfATransactionHasItsOwnTimeout(t *testing.T) {
 				}
 				return nil
 			}
-			tx, err := s.begin(t.Context(), lockless())
+			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err)
 			began := time.Now()
 			require.ErrorIs(t, tx.commit(), want)
