@@ -20,6 +20,9 @@ import (
 // Do not change what the read lock protects: two readers may have the same fencing token. Calls of
 // one pool that wait together share a lock on the nodes. They have the same Lock.Token, and lose
 // the lock together.
+//
+// Package fencesql does not fence a read lock, so a reader's slow commit can land after the next
+// writer has read. Its Store.Tx says how to use a shared lock of the database instead.
 func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, blocking, append(slices.Clip(opts), forReading))
 }

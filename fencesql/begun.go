@@ -97,27 +97,38 @@ type PgxTx[R Row] interface {
 	Rollback(ctx context.Context) error
 }
 
-// ClaimPgx is Store.Claim for a pgx.Tx. For the Store, pgx's stdlib.OpenDBFromPool makes a *sql.DB
-// of a pool.
+// ClaimPgx is Store.Claim for a pgx.Tx. Inside the function of [TxPgx], it adds a lock that was
+// taken there to the transaction. It also fences a transaction that you have begun yourself, but
+// then nothing notices a forgotten claim, not even with WithStrict. So prefer TxPgx.
 func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	switch {
 	case ctx == nil:
 		return errNilContext
-	case tx == nil:
+	case isNil(tx):
 		return errNilTx
 	}
+	query := func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }
 	rollback := func() { _ = tx.Rollback(ctx) } // if ctx has ended, pgx closes the connection
-	if s == nil || s.dialect != dialects[Postgres] {
+	scope, isPostgres := txscope.Of(pgxIdentity(tx)), s != nil && s.dialect == dialects[Postgres]
+	switch {
+	case isPostgres && scope != nil:
+		return s.claimInside(ctx, query, scope)
+	case isPostgres:
+		return s.claimForeign(ctx, query, rollback)
+	case scope != nil:
+		scope.Refused(errNotPostgres)
+	default:
 		rollback()
-		return errors.New("fencesql: ClaimPgx needs a Store with the dialect Postgres")
 	}
-	return s.claimForeign(ctx, func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }, rollback)
+	return errNotPostgres
 }
+
+var errNotPostgres = errors.New("fencesql: pgx needs a Store with the dialect Postgres; pass one from New(db, fencesql.Postgres)")
 
 var errNilTx = errors.New("fencesql: the transaction is nil; begin one, or use Store.Tx")
 
-// claimInside claims in a transaction of Tx. It leaves the rollback to Tx, which could not tell
-// ours from a COMMIT by its function.
+// claimInside claims in a transaction of Tx or TxPgx. It leaves the rollback to them, because they
+// could not tell ours from a COMMIT by their function.
 func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.Scope) error {
 	c, err := s.newClaim(ctx)
 	if err == nil {

@@ -28,7 +28,7 @@ var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
 		"(a read lock does not count, nor does a permit of a semaphore: they keep no other writer out)")
-	errNested = errors.New("fencesql: this call is inside the function of a Tx, so use that *sql.Tx; if this is a second database, the two cannot " +
+	errNested = errors.New("fencesql: this call is inside the function of a Tx, so use its transaction; if this is a second database, the two cannot " +
 		"commit together: write to it after the first Tx has returned")
 )
 

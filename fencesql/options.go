@@ -22,10 +22,11 @@ const (
 	longestIdle               = 24 * 24 * time.Hour // the databases keep milliseconds in 32 bits
 )
 
-// WithStrict makes Tx commit nothing, and return an error, if its function has taken a write lock
-// and has not passed that lock's ctx to Claim. Such a lock protects nothing in the transaction: it
-// is released before the commit, so the next owner can read the old data, and an update is lost.
-// New code should always use this option. Without it Tx commits, and the pool only logs an error.
+// WithStrict makes Tx and TxPgx commit nothing, and return an error, if their function has taken a
+// write lock and has not passed that lock's ctx to Claim or ClaimPgx. Such a lock protects nothing
+// in the transaction: it is released before the commit, so the next owner can read the old data,
+// and an update is lost. New code should always use this option. Without it the transaction
+// commits, and the pool only logs an error.
 //
 // Reentrant locks, read locks and permits need no claim. Take a lock that has nothing to do with
 // the database under redlock.Outside(ctx).
@@ -54,8 +55,8 @@ func WithTable(name string) Option {
 	}
 }
 
-// WithIsolation sets the isolation level of Tx. Fencing is safe at each of the four standard
-// levels. Default: that of the database.
+// WithIsolation sets the isolation level of Tx and TxPgx. Fencing is safe at each of the four
+// standard levels. Default: that of the database.
 func WithIsolation(level sql.IsolationLevel) Option {
 	return func(o *options) error {
 		switch level {
@@ -89,8 +90,8 @@ func WithIdleLimit(d time.Duration) Option {
 	}
 }
 
-// WithCommitTimeout sets how long Tx waits for the answer to COMMIT or ROLLBACK, which no ctx
-// interrupts. A COMMIT that takes longer gives ErrCommitUnknown. Default 30 s.
+// WithCommitTimeout sets how long Tx and TxPgx wait for the answer to COMMIT or ROLLBACK, which no
+// ctx interrupts. A COMMIT that takes longer gives ErrCommitUnknown. Default 30 s.
 func WithCommitTimeout(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {

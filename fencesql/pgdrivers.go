@@ -44,12 +44,54 @@ func reportsRollback(db *sql.DB, conn *sql.Conn) bool {
 // pgxIdle is the status of a connection that is outside a transaction.
 const pgxIdle = 'I'
 
-// pgxStatus returns the transaction status of a connection of pgx, which is
-// Conn().PgConn().TxStatus().
+// pgxWire is the part of a *pgconn.PgConn that tells its state.
+type pgxWire interface {
+	TxStatus() byte
+	IsBusy() bool
+	IsClosed() bool
+}
+
+// pgxWireOf returns Conn().PgConn() of a connection or a transaction of pgx, and nil for any other
+// value. It also returns nil for a transaction whose connection is back in its pool.
+func pgxWireOf(value any) pgxWire {
+	defer func() { _ = recover() }() // the getters of mocks panic
+	v := reflect.ValueOf(value)
+	if isReleasedPgxTx(v) {
+		return nil
+	}
+	if conn := v.MethodByName("Conn"); conn.IsValid() {
+		v = resultOf(conn)
+	}
+	wire, _ := resultOf(v.MethodByName("PgConn")).Interface().(pgxWire)
+	if isNil(wire) {
+		return nil
+	}
+	return wire
+}
+
+// isReleasedPgxTx returns whether v is a *pgxpool.Tx that has ended, so that another goroutine may
+// be using its connection. No method tells that without running a statement. Should pgx rename the
+// field, we read a status that does not matter, because COMMIT and ROLLBACK fail in any case.
+func isReleasedPgxTx(v reflect.Value) bool {
+	if v.Type().String() != "*pgxpool.Tx" {
+		return false
+	}
+	conn := v.Elem().FieldByName("c")
+	return conn.Kind() == reflect.Pointer && conn.IsNil()
+}
+
+// pgxIdentity returns the same value for a transaction of pgx, its savepoints and its wrappers.
+func pgxIdentity(tx any) any {
+	if wire := pgxWireOf(tx); wire != nil {
+		return wire
+	}
+	return tx
+}
+
+// pgxStatus returns the transaction status of a connection of pgx's driver for database/sql.
 func pgxStatus(conn *sql.Conn) (status byte, isPgx bool) {
 	_ = conn.Raw(func(driverConn any) error {
-		native := resultOf(reflect.ValueOf(driverConn).MethodByName("Conn"))
-		if wire, ok := resultOf(native.MethodByName("PgConn")).Interface().(interface{ TxStatus() byte }); ok {
+		if wire := pgxWireOf(driverConn); wire != nil {
 			status, isPgx = wire.TxStatus(), true
 		}
 		return nil
@@ -71,9 +113,14 @@ func saysFailedTransaction(err error) bool {
 	return says(err, "commit unexpectedly resulted in rollback", "pq: could not complete operation in a failed transaction")
 }
 
-// saysNoTransaction returns whether err is what lib/pq makes of a COMMIT or ROLLBACK outside a
-// transaction.
-func saysNoTransaction(err error) bool { return says(err, "pq: unexpected transaction status idle") }
+// saysNoTransaction returns whether err is what lib/pq or pgx makes of a COMMIT or ROLLBACK outside
+// a transaction.
+func saysNoTransaction(err error) bool {
+	return says(err, "pq: unexpected transaction status idle", "tx is closed")
+}
+
+// saysFailedLogin returns whether err is that of a new connection of pgx.
+func saysFailedLogin(err error) bool { return says(err, "failed to connect to") }
 
 // mayBeBusy returns whether err is what pgx or lib/pq says of a statement that it does not send
 // while rows are open.

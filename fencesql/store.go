@@ -1,6 +1,6 @@
 // Package fencesql runs SQL transactions under a redlock lock, and has the database refuse those of
 // an owner whose lock has passed to another. It works with PostgreSQL, MariaDB or MySQL, and
-// SQLite, through database/sql. Your tables stay as they are.
+// SQLite, through database/sql, and with pgx's own pool ([TxPgx]). Your tables stay as they are.
 //
 //	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
 //		return store.Tx(ctx, withdraw)
@@ -19,7 +19,8 @@
 //
 // [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in
 // transaction mode), MariaDB 10.11 and modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and
-// bun's pgdriver can block on a silent server after their ctx was cancelled.
+// bun's pgdriver can block on a silent server after their ctx was cancelled. In the queue of
+// PgBouncer, lib/pq blocks until query_wait_timeout, which is two minutes by default.
 //
 // A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
 // but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters

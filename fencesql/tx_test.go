@@ -245,23 +245,6 @@ func TestAutocommitIsNotRestoredAfterAFailedRollback(t *testing.T) {
 	require.Zero(t, s.db.Stats().OpenConnections)
 }
 
-func TestClaimPgxRefusesAnotherDialect(t *testing.T) {
-	_, s := newFake(t, MySQL)
-	tx := new(unusedPgxTx)
-	require.ErrorContains(t, ClaimPgx(locked(t.Context(), t, "a"), s, tx), "dialect Postgres")
-	require.True(t, tx.rolledBack)
-}
-
-type unusedPgxTx struct {
-	PgxTx[Row]
-	rolledBack bool
-}
-
-func (tx *unusedPgxTx) Rollback(context.Context) error {
-	tx.rolledBack = true
-	return nil
-}
-
 // The tests in virtual time begin below Tx, because a real lock needs sockets.
 func lockless() *claim { return &claim{rows: make([]row, 1)} }
 

@@ -184,7 +184,7 @@ func TestThePoolLogsAnUnclaimedLockOnceForEachLineAndTxCommits(t *testing.T) {
 	}
 	require.NoError(t, pool.Close())
 	require.Equal(t, 2, strings.Count(log.String(), notClaimed), "lines in the log: %s", &log)
-	require.Contains(t, log.String(), "take it before the Tx and give Tx its ctx, call Store.Claim with that ctx, or use Outside(ctx)")
+	require.Contains(t, log.String(), "take it before the Tx and give Tx its ctx, call Store.Claim or ClaimPgx with that ctx, or use Outside(ctx)")
 }
 
 func TestUnwrapFindsOnlyAnEmbeddedTransaction(t *testing.T) {

@@ -2,7 +2,6 @@ package fencesqltest
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -73,9 +72,9 @@ func TestATransactionThatWaitedSeesWhatTheOtherWrote(t *testing.T) {
 			require.NoError(t, s.store.Tx(first, then(add(1), func() {
 				ctx := successor(first)
 				second = background(func() error {
-					return s.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+					return s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
 						runs++
-						return tx.QueryRowContext(ctx, readBalance).Scan(&seen)
+						return tx.queryRow(ctx, readBalance).Scan(&seen)
 					})
 				})
 				s.awaitWaiters(1)
@@ -145,7 +144,7 @@ func TestResourceNamesStayText(t *testing.T) {
 func TestPostgresGetsOneMoreStatementForAnyNumberOfResources(t *testing.T) {
 	onEach(t, postgreses, func(t *testing.T, s *site) {
 		statements := 0
-		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
+		db, err := openSpy(s.api, string(s.driver), s.dsn, func(statement string) {
 			if statement != rowsRead {
 				statements++
 			}
@@ -174,21 +173,8 @@ func numbered(n int) (names []string) {
 	return names
 }
 
-// unfenced is an ordinary transaction.
-func unfenced(ctx context.Context, db *sql.DB, fn work) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }()
-	if err := fn(ctx, tx); err != nil {
-		return err
-	}
-	return tx.Commit()
-}
-
 func TestAWaitForTheRowEndsWithTheContext(t *testing.T) {
-	on(t, []backend{onPgx, onPq, onMariaDB}, func(t *testing.T, s *site) {
+	on(t, []backend{onPgx, onPq, onNative, onNativeConn, onMariaDB}, func(t *testing.T, s *site) {
 		require.NoError(t, s.store.Tx(s.own(resource), then(add(1), func() {
 			ctx, hangUp := context.WithCancel(s.own(resource))
 			waiter := background(func() error { return s.store.Tx(ctx, forbidden(t)) })

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,27 +21,28 @@ var errRefused = errors.New("refused by the application")
 func TestACallerWhoHangsUpDuringCommitOverdrawsOnlyWithoutACure(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
+		on     backend
 		fenced bool
 		opts   []redlock.LockOption
 		delay  time.Duration // of the COMMIT, unless the second caller reads before
 		want   int64
 	}{
-		"fencesql":            {true, nil, 500 * time.Millisecond, 0},
-		"WithRunToCompletion": {false, []redlock.LockOption{redlock.WithRunToCompletion()}, 500 * time.Millisecond, 0},
-		"neither":             {false, nil, patience, -100},
+		"fencesql":            {onPgx, true, nil, 500 * time.Millisecond, 0},
+		"TxPgx":               {onNative, true, nil, 500 * time.Millisecond, 0},
+		"WithRunToCompletion": {onPgx, false, []redlock.LockOption{redlock.WithRunToCompletion()}, 500 * time.Millisecond, 0},
+		"neither":             {onPgx, false, nil, patience, -100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t, onPgx)
-			withdraw := func(ctx context.Context, db *sql.DB, hasRead func()) error {
-				fn := func(ctx context.Context, tx *sql.Tx) error {
+			s := newSite(t, c.on)
+			withdraw := func(ctx context.Context, db database, hasRead func()) error {
+				fn := func(ctx context.Context, tx txn) error {
 					var balance int64
-					err := tx.QueryRowContext(ctx, readBalance).Scan(&balance)
+					err := tx.queryRow(ctx, readBalance).Scan(&balance)
 					if hasRead(); err != nil || balance < 100 {
 						return errors.Join(err, errRefused)
 					}
-					_, err = tx.ExecContext(ctx, "UPDATE wallet SET cents = cents - 100")
-					return err
+					return tx.exec(ctx, "UPDATE wallet SET cents = cents - 100")
 				}
 				return s.pool.Do(ctx, resource, func(ctx context.Context) error {
 					if c.fenced {
@@ -96,12 +98,51 @@ func TestTheNextTxSettlesAnUnknownCommit(t *testing.T) {
 
 			var seen int64
 			next := background(func() error {
-				return s.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { return tx.QueryRowContext(ctx, readBalance).Scan(&seen) })
+				return s.store.Tx(ctx, func(ctx context.Context, tx txn) error { return tx.queryRow(ctx, readBalance).Scan(&seen) })
 			})
 			s.awaitWaiters(1)
 			c.settle(commit)
 			require.NoError(t, next())
 			require.Equal(t, before+c.added, seen, c.name)
+		}
+	})
+}
+
+// The payment's read lock ends while its COMMIT is on the way, as it does after the commit timeout.
+func TestOnlyASharedLockOfTheDatabaseKeepsASlowPaymentOutOfAClose(t *testing.T) {
+	on(t, []backend{onPgx, onNative}, func(t *testing.T, s *site) {
+		for _, c := range []struct {
+			payment, close string // the first statement
+			counted        int64
+		}{
+			{"SELECT 1", "SELECT 1", 0},
+			{"SELECT pg_advisory_xact_lock_shared(1)", "SELECT pg_advisory_xact_lock(1)", 1},
+		} {
+			g, before := s.newGate(), s.balance()
+			day, err := s.pool.RLock(s.own(resource), "day")
+			require.NoError(t, err)
+			commit, paid := g.hold(func() error {
+				return s.newStore(g.db).Tx(day.Context(), func(ctx context.Context, tx txn) error {
+					return errors.Join(tx.exec(ctx, c.payment), add(1)(ctx, tx))
+				})
+			})
+			require.NoError(t, day.Unlock(t.Context()))
+
+			var seen int64
+			closed := sync.OnceValue(background(func() error {
+				return s.pool.Do(s.patient(t.Context()), "day", func(ctx context.Context) error {
+					return s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
+						return errors.Join(tx.exec(ctx, c.close), tx.queryRow(ctx, readBalance).Scan(&seen))
+					})
+				})
+			}))
+			if c.counted == 0 {
+				require.NoError(t, closed())
+			}
+			s.awaitWaiters(c.counted)
+			commit.deliver()
+			require.NoError(t, errors.Join(paid(), closed()))
+			require.Equal(t, before+c.counted, seen)
 		}
 	})
 }
@@ -119,13 +160,14 @@ func TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss(t *testing.T) {
 func TestAnErrorOrAPanicRollsBackAndFreesTheConnection(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
 		ctx := s.own(resource)
-		err := s.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		err := s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
 			require.NoError(t, add(1)(ctx, tx))
 			return errRefused
 		})
 		require.Same(t, errRefused, err)
 		require.PanicsWithValue(t, "bug", func() { _ = s.store.Tx(ctx, then(add(1), func() { panic("bug") })) })
-		require.Zero(t, s.db.Stats().InUse, "the transaction is still open")
+		inUse, _ := s.db.usage()
+		require.Zero(t, inUse, "the transaction is still open")
 		require.EqualValues(t, 100, s.balance())
 	})
 }
@@ -133,8 +175,8 @@ func TestAnErrorOrAPanicRollsBackAndFreesTheConnection(t *testing.T) {
 func TestACommitThatTheDatabaseRefusesIsAnOrdinaryError(t *testing.T) {
 	on(t, append([]backend{onSQLite.with("keys", "&_pragma=foreign_keys(1)")}, postgreses...), func(t *testing.T, s *site) {
 		s.exec("CREATE TABLE entry (wallet INT REFERENCES wallet DEFERRABLE INITIALLY DEFERRED)")
-		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO entry VALUES (2)")
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
+			err := tx.exec(ctx, "INSERT INTO entry VALUES (2)")
 			return errors.Join(err, add(1)(ctx, tx))
 		})
 		require.ErrorContains(t, err, "not committed")
@@ -145,11 +187,10 @@ func TestACommitThatTheDatabaseRefusesIsAnOrdinaryError(t *testing.T) {
 }
 
 func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
-	onEach(t, []backend{onPgx.at(sql.LevelSerializable), onPq.at(sql.LevelSerializable), onBun.at(sql.LevelSerializable)}, func(t *testing.T, s *site) {
+	onEach(t, []backend{onPgx.at(sql.LevelSerializable), onPq.at(sql.LevelSerializable), onBun.at(sql.LevelSerializable), onNative.at(sql.LevelSerializable)}, func(t *testing.T, s *site) {
 		skew := func(id int) work {
-			return func(ctx context.Context, tx *sql.Tx) error {
-				_, err := tx.ExecContext(ctx, "INSERT INTO wallet SELECT $1, sum(cents) FROM wallet", id)
-				return err
+			return func(ctx context.Context, tx txn) error {
+				return tx.exec(ctx, "INSERT INTO wallet SELECT $1, sum(cents) FROM wallet", id)
 			}
 		}
 		err := s.store.Tx(s.own("a"), then(skew(2), func() { require.NoError(t, s.beside(s.own("b"), skew(3))) }))
@@ -160,9 +201,9 @@ func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
 
 func TestASwallowedErrorOnPostgresIsNoCommit(t *testing.T) {
 	onEach(t, postgreses, func(t *testing.T, s *site) {
-		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 			require.NoError(t, add(1)(ctx, tx))
-			_, _ = tx.ExecContext(ctx, "SELECT 1 / 0")
+			_ = tx.exec(ctx, "SELECT 1 / 0")
 			return nil
 		})
 		require.Equal(t, rolledBack, outcomeOf(err), err)
@@ -172,7 +213,7 @@ func TestASwallowedErrorOnPostgresIsNoCommit(t *testing.T) {
 }
 
 // deadlock makes a Tx on MariaDB the victim of a deadlock, and passes that error to next.
-func (s *site) deadlock(next func(context.Context, *sql.Tx, error) error) error {
+func (s *site) deadlock(next func(context.Context, txn, error) error) error {
 	s.exec("INSERT INTO wallet SELECT seq, 0 FROM seq_2_to_50")
 	rival, err := s.db.Begin()
 	require.NoError(s.t, err)
@@ -180,10 +221,10 @@ func (s *site) deadlock(next func(context.Context, *sql.Tx, error) error) error 
 	_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1")
 	require.NoError(s.t, err)
 
-	return s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+	return s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 		require.NoError(s.t, add(1)(ctx, tx))
-		crossed := background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
-		_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
+		crossed := background(func() error { return errors.Join(add(0)(ctx, sqlTxn{rival}), rival.Rollback()) })
+		err := tx.exec(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
 		require.NoError(s.t, crossed())
 		return next(ctx, tx, err)
 	})
@@ -191,7 +232,7 @@ func (s *site) deadlock(next func(context.Context, *sql.Tx, error) error) error 
 
 func TestADeadlockOnMariaDBIsAConflict(t *testing.T) {
 	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
-		err := s.deadlock(func(_ context.Context, _ *sql.Tx, err error) error { return fmt.Errorf("wrapped: %w", err) })
+		err := s.deadlock(func(_ context.Context, _ txn, err error) error { return fmt.Errorf("wrapped: %w", err) })
 		require.True(t, fencesql.IsConflict(err), err)
 		require.EqualValues(t, 100, s.balance())
 	})
@@ -199,7 +240,7 @@ func TestADeadlockOnMariaDBIsAConflict(t *testing.T) {
 
 func TestASwallowedDeadlockOnMariaDBCommitsNothing(t *testing.T) {
 	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
-		err := s.deadlock(func(ctx context.Context, tx *sql.Tx, _ error) error { return add(10)(ctx, tx) })
+		err := s.deadlock(func(ctx context.Context, tx txn, _ error) error { return add(10)(ctx, tx) })
 		require.EqualValues(t, 100, s.balance(), "half a transaction was committed")
 		require.ErrorContains(t, err, "an error that it did not return")
 	})
@@ -208,14 +249,14 @@ func TestASwallowedDeadlockOnMariaDBCommitsNothing(t *testing.T) {
 func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 	onEach(t, drivers, func(t *testing.T, s *site) {
 		for _, result := range []error{nil, errRefused} {
-			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
-				return errors.Join(add(1)(ctx, tx), tx.Commit(), result)
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
+				return errors.Join(add(1)(ctx, tx), tx.commit(ctx), result)
 			})
 			require.ErrorIs(t, err, fencesql.ErrCommitUnknown)
 			for _, statement := range []string{"COMMIT", "ROLLBACK"} {
-				err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+				err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 					require.NoError(t, add(1)(ctx, tx))
-					_, err := tx.ExecContext(ctx, statement)
+					err := tx.exec(ctx, statement)
 					return errors.Join(err, result)
 				})
 				require.ErrorIs(t, err, fencesql.ErrCommitUnknown, "after %s as a statement", statement)
@@ -234,9 +275,9 @@ func TestAStatementThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 		}[s.dialect]
 		for _, result := range []error{nil, errRefused} {
 			before := s.balance()
-			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 				require.NoError(t, add(1)(ctx, tx))
-				_, _ = tx.ExecContext(ctx, ending)
+				_ = tx.exec(ctx, ending)
 				return errors.Join(add(1)(ctx, tx), result)
 			})
 			require.Equal(t, before+1, s.balance())
@@ -247,7 +288,7 @@ func TestAStatementThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 }
 
 func TestDeadConnectionsInThePoolFailNoTx(t *testing.T) {
-	on(t, []backend{onPq}, func(t *testing.T, s *site) {
+	on(t, []backend{onPq, onNative}, func(t *testing.T, s *site) {
 		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
 		_, err := s.open(s.dsn).Exec("SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
 		require.NoError(t, err)

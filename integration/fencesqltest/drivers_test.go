@@ -2,7 +2,6 @@ package fencesqltest
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"testing"
 	"time"
@@ -12,7 +11,7 @@ import (
 )
 
 func TestADeadlockOnPostgresIsAConflict(t *testing.T) {
-	onEach(t, []backend{onPgx, onPq, onBun}, func(t *testing.T, s *site) {
+	onEach(t, []backend{onPgx, onPq, onBun, onNative}, func(t *testing.T, s *site) {
 		s.exec("INSERT INTO wallet VALUES (2, 0)")
 		rival, err := s.db.Begin()
 		require.NoError(t, err)
@@ -20,12 +19,11 @@ func TestADeadlockOnPostgresIsAConflict(t *testing.T) {
 		_, err = rival.Exec("SET LOCAL deadlock_timeout = '1h'; UPDATE wallet SET cents = 1 WHERE id = 2")
 		require.NoError(t, err)
 		var crossed func() error
-		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 			require.NoError(t, add(1)(ctx, tx))
-			crossed = background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
+			crossed = background(func() error { return errors.Join(add(0)(ctx, sqlTxn{rival}), rival.Rollback()) })
 			s.awaitWaiters(1)
-			_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
-			return err
+			return tx.exec(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
 		})
 		require.True(t, fencesql.IsConflict(err), "no conflict: %v", err)
 		require.NoError(t, crossed())
@@ -36,19 +34,19 @@ func TestADeadlockOnPostgresIsAConflict(t *testing.T) {
 // pgdriver closes a connection on which a statement is sent into a failed transaction.
 func TestAFailedStatementCostsNoConnection(t *testing.T) {
 	onEach(t, direct, func(t *testing.T, s *site) {
-		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO wallet VALUES (1, 0)")
-			return err
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
+			return tx.exec(ctx, "INSERT INTO wallet VALUES (1, 0)")
 		})
 		require.Equal(t, rolledBack, outcomeOf(err), err)
-		require.Equal(t, 1, s.db.Stats().Idle, "the connection was closed")
+		_, idle := s.db.usage()
+		require.Equal(t, 1, idle, "the connection was closed")
 		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
 	})
 }
 
 // openRows reads the first row of a result, and leaves the rest.
-func openRows(ctx context.Context, t *testing.T, tx *sql.Tx, query string) {
-	rows, err := tx.QueryContext(ctx, query)
+func openRows(ctx context.Context, t *testing.T, tx txn, query string) {
+	rows, err := tx.query(ctx, query)
 	require.NoError(t, err)
 	require.True(t, rows.Next())
 }
@@ -60,7 +58,7 @@ func TestRowsThatAreLeftOpenAreNamedOrHarmless(t *testing.T) {
 	onEach(t, direct, func(t *testing.T, s *site) {
 		for _, query := range oneRowAndMore {
 			before := s.balance()
-			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
 				require.NoError(t, add(1)(ctx, tx))
 				openRows(ctx, t, tx, query)
 				return nil
@@ -69,7 +67,7 @@ func TestRowsThatAreLeftOpenAreNamedOrHarmless(t *testing.T) {
 				require.Equal(t, before+1, s.balance())
 				continue
 			}
-			require.Equal(t, fencesql.MySQL, s.dialect, "this driver can commit with open rows: %v", err)
+			require.True(t, s.dialect == fencesql.MySQL || s.api != viaSQL, "this driver can commit with open rows: %v", err)
 			require.ErrorContains(t, err, "not committed: close all rows")
 			require.Equal(t, before, s.balance())
 		}
@@ -77,9 +75,9 @@ func TestRowsThatAreLeftOpenAreNamedOrHarmless(t *testing.T) {
 }
 
 func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
-	onEach(t, append([]backend{onPooled}, direct...), func(t *testing.T, s *site) {
+	onEach(t, append([]backend{onPooled, onPooledNative}, direct...), func(t *testing.T, s *site) {
 		store := s.newStore(s.db, fencesql.WithIdleLimit(time.Second))
-		ended := func(ctx context.Context, tx *sql.Tx) error {
+		ended := func(ctx context.Context, tx txn) error {
 			require.NoError(t, add(1)(ctx, tx))
 			// This waits until the database has ended the transaction.
 			s.exec("UPDATE wallet SET cents = cents")
@@ -87,7 +85,7 @@ func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
 		}
 		for name, fn := range map[string]work{
 			"at the commit":  ended,
-			"at a statement": func(ctx context.Context, tx *sql.Tx) error { return errors.Join(ended(ctx, tx), add(1)(ctx, tx)) },
+			"at a statement": func(ctx context.Context, tx txn) error { return errors.Join(ended(ctx, tx), add(1)(ctx, tx)) },
 		} {
 			require.ErrorContains(t, store.Tx(s.own(resource), fn), "idle for 1s, its idle limit", name)
 			require.EqualValues(t, 100, s.balance())
@@ -97,7 +95,7 @@ func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
 
 // A longer TTL is no cure: the default restart guard refuses it, and WithIdleLimit overrides it.
 func TestTheAdviceForAnIdleTransactionWorks(t *testing.T) {
-	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
+	on(t, []backend{onPgx, onNative, onMariaDB}, func(t *testing.T, s *site) {
 		slow := then(add(1), func() { time.Sleep(2 * time.Second) }) // a call to another system
 		err := s.newStore(s.db, fencesql.WithIdleLimit(time.Second)).Tx(s.own(resource), slow)
 		require.ErrorContains(t, err, "outside of Tx, or raise the limit with WithIdleLimit)")

@@ -73,9 +73,9 @@ var stops = []stop{
 
 func TestLaterOwnersGoOnWithinATTLOfAFreeze(t *testing.T) {
 	t.Parallel()
-	backends := []backend{onPgx, onMariaDB}
+	backends := []backend{onPgx, onNative, onMariaDB}
 	if !testing.Short() {
-		backends = append(backends, onPq.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable))
+		backends = append(backends, onPq.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable), onPooledNative.at(sql.LevelSerializable))
 	}
 	for _, b := range backends {
 		for _, at := range stops {
@@ -137,6 +137,7 @@ func TestAFreezeLosesNoUpdateOnSQLite(t *testing.T) {
 // owner is a process that adds 1 to the balance, and stops itself on the way.
 type owner struct {
 	Node, Driver, DSN string
+	API               api
 	Dialect           fencesql.Dialect
 	Isolation         sql.IsolationLevel
 	StopBefore        string
@@ -144,7 +145,7 @@ type owner struct {
 
 // freezeOwner returns once an owner is stopped by SIGSTOP. thaw lets it run to its end.
 func (s *site) freezeOwner(before string) (thaw func() outcome) {
-	config, err := json.Marshal(owner{s.node.URL(), string(s.driver), s.dsn, s.dialect, s.isolation, before})
+	config, err := json.Marshal(owner{s.node.URL(), string(s.driver), s.dsn, s.api, s.dialect, s.isolation, before})
 	require.NoError(s.t, err)
 	cmd := exec.CommandContext(s.t.Context(), os.Args[0])
 	cmd.Env, cmd.Stderr = append(os.Environ(), envOwner+"="+string(config)), s.t.Output()
@@ -189,11 +190,11 @@ func (o owner) run() error {
 			awaitFreeze()
 		}
 	}
-	db, err := openSpy(o.Driver, o.DSN, reach)
+	db, err := openSpy(o.API, o.Driver, o.DSN, reach)
 	if err != nil {
 		return err
 	}
-	store, err := fencesql.New(db, o.Dialect, fencesql.WithIsolation(o.Isolation))
+	bare, err := fencesql.New(db.DB, o.Dialect, fencesql.WithIsolation(o.Isolation))
 	if err != nil {
 		return err
 	}
@@ -207,7 +208,7 @@ func (o owner) run() error {
 		return err
 	}
 	// The ctx does not end with the lock, as if the owner had not yet noticed the loss.
-	err = store.Tx(context.WithoutCancel(l.Context()), func(ctx context.Context, tx *sql.Tx) error {
+	err = store{bare, db}.Tx(context.WithoutCancel(l.Context()), func(ctx context.Context, tx txn) error {
 		if o.StopBefore == largeResult {
 			if err := readLargeResult(ctx, tx, func() { reach(largeResult) }); err != nil {
 				return err
@@ -224,13 +225,12 @@ func (o owner) run() error {
 }
 
 // readLargeResult reads 64 MB, which is more than the sockets' buffers take.
-func readLargeResult(ctx context.Context, tx *sql.Tx, begun func()) error {
-	rows, err := tx.QueryContext(ctx, "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 80) SELECT '"+
+func readLargeResult(ctx context.Context, tx txn, begun func()) error {
+	rows, err := tx.query(ctx, "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 80) SELECT '"+
 		strings.Repeat("x", 10_000)+"' FROM n a, n b")
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
 	for rows.Next() {
 		begun()
 	}

@@ -2,7 +2,6 @@ package fencesqltest
 
 import (
 	"bytes"
-	"database/sql"
 	"io"
 	"net"
 	"sync"
@@ -16,7 +15,7 @@ import (
 type gate struct {
 	site  *site
 	dsn   string       // of the gate
-	db    *sql.DB      // connects through the gate
+	db    database     // connects through the gate
 	epoch atomic.Int64 // connections of an earlier epoch are forgotten
 	armed atomic.Bool
 	// shut means that new connections are refused, such as the one by which a driver cancels a
@@ -39,7 +38,7 @@ func (c heldCommit) cutServer() { _ = c.server.Close() }
 func (s *site) newGate() *gate {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(s.t, err)
-	through := s.database
+	through := s.server
 	through.Addr = l.Addr().String()
 	g := &gate{site: s, dsn: through.DSN() + s.params, commits: make(chan heldCommit, 1)}
 	g.db = s.open(g.dsn)
@@ -79,7 +78,7 @@ func (g *gate) forget() { g.epoch.Add(1) }
 // relay returns when the test ends.
 func (g *gate) relay(client net.Conn) {
 	defer client.Close()
-	server, err := net.Dial("tcp", g.site.database.Addr)
+	server, err := net.Dial("tcp", g.site.server.Addr)
 	if err != nil {
 		return
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // claimed is work that first claims the locks of its ctx.
-func claimed(store *fencesql.Store, fn work) work {
-	return func(ctx context.Context, tx *sql.Tx) error {
+func claimed(store store, fn work) work {
+	return func(ctx context.Context, tx txn) error {
 		if err := store.Claim(ctx, tx); err != nil {
 			return err
 		}
@@ -26,13 +26,13 @@ func claimed(store *fencesql.Store, fn work) work {
 
 // underLock is work that locks the wallet inside the transaction, and unlocks it before the commit.
 func underLock(pool *redlock.Pool, fn work) work {
-	return func(ctx context.Context, tx *sql.Tx) error {
-		return pool.Do(ctx, resource, func(ctx context.Context) error { return fn(ctx, tx) })
+	return func(ctx context.Context, tx txn) error {
+		return pool.Do(ctx, resource, func(ctx context.Context) error { return fn(ctx, tx) }, redlock.WithMaxWait(2*time.Second))
 	}
 }
 
 func TestNobodyIsCreditedWithoutAPayee(t *testing.T) {
-	require.ErrorContains(t, snippets.LockPayee(t.Context(), nil, nil, nil, "", add(1)), "needs a payee")
+	require.ErrorContains(t, snippets.LockPayee(t.Context(), nil, nil, nil, "", nil), "needs a payee")
 }
 
 func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
@@ -42,8 +42,11 @@ func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 		var workers []func() error
 		for w := range 2 {
 			payer, pool := s.own(fmt.Sprint("payer", w)), s.newPool()
-			credit := func(ctx context.Context, tx *sql.Tx) error {
-				return snippets.LockPayee(ctx, pool, store, tx, "a", add(1))
+			credit := func(ctx context.Context, tx txn) error {
+				if s.api != viaSQL {
+					return underLock(pool, claimed(store, add(1)))(ctx, tx)
+				}
+				return snippets.LockPayee(ctx, pool, store.Store, tx.(sqlTxn).Tx, "a", func(ctx context.Context, _ *sql.Tx) error { return add(1)(ctx, tx) })
 			}
 			workers = append(workers, background(func() error {
 				for paid := 0; paid < payments; {
@@ -75,10 +78,10 @@ func TestTheNextOwnerOfALockInsideTxWaitsForTheCommit(t *testing.T) {
 }
 
 func TestAClaimInsideTxRefusesASnapshotThatIsTooOld(t *testing.T) {
-	on(t, []backend{onPgx.at(sql.LevelRepeatableRead), onBun.at(sql.LevelRepeatableRead), onMariaDB}, func(t *testing.T, s *site) {
+	on(t, []backend{onPgx.at(sql.LevelRepeatableRead), onBun.at(sql.LevelRepeatableRead), onNative.at(sql.LevelRepeatableRead), onMariaDB}, func(t *testing.T, s *site) {
 		pay := func(ctx context.Context) error { return s.beside(ctx, add(1)) }
 		for range 2 { // the row is new, and then it exists
-			err := s.store.Tx(s.own("payer"), func(ctx context.Context, tx *sql.Tx) error {
+			err := s.store.Tx(s.own("payer"), func(ctx context.Context, tx txn) error {
 				require.NoError(t, s.pool.Do(t.Context(), resource, pay))
 				return underLock(s.pool, claimed(s.store, add(10)))(ctx, tx)
 			})
@@ -100,11 +103,11 @@ func TestAStrictTxWithAnUnclaimedLockCommitsNothing(t *testing.T) {
 // The table is as a master with a clock an hour ahead has left it.
 func TestARefusedClaimInsideTxCommitsNothingAndRaisesTheTokens(t *testing.T) {
 	on(t, dialects, func(t *testing.T, s *site) {
-		s.db.SetMaxOpenConns(1)
+		s.useOneConnection()
 		pool := s.newPool(redlock.WithBestEffort())
 		var refusal error
 		pay := func(ctx context.Context) error {
-			return s.store.Tx(ctx, underLock(pool, func(ctx context.Context, tx *sql.Tx) error {
+			return s.store.Tx(ctx, underLock(pool, func(ctx context.Context, tx txn) error {
 				refusal = s.store.Claim(ctx, tx)
 				return add(1)(ctx, tx)
 			}))
@@ -124,7 +127,7 @@ func TestARefusedClaimInsideTxCommitsNothingAndRaisesTheTokens(t *testing.T) {
 func TestAClaimWhileRowsAreOpenSaysSoAndCommitsNothing(t *testing.T) {
 	onEach(t, direct, func(t *testing.T, s *site) {
 		for _, query := range oneRowAndMore {
-			err := s.store.Tx(s.own("payer"), func(ctx context.Context, tx *sql.Tx) error {
+			err := s.store.Tx(s.own("payer"), func(ctx context.Context, tx txn) error {
 				require.NoError(t, add(1)(ctx, tx))
 				openRows(ctx, t, tx, query)
 				return underLock(s.pool, claimed(s.store, forbidden(t)))(ctx, tx)
@@ -137,11 +140,11 @@ func TestAClaimWhileRowsAreOpenSaysSoAndCommitsNothing(t *testing.T) {
 }
 
 func TestAClaimInsideTxKeepsTheIdleLimit(t *testing.T) {
-	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
+	on(t, []backend{onPgx, onNative}, func(t *testing.T, s *site) {
 		require.NoError(t, s.newStore(s.db, fencesql.WithIdleLimit(time.Minute)).Tx(s.own("payer"), underLock(s.pool, claimed(s.store,
-			func(ctx context.Context, tx *sql.Tx) error {
+			func(ctx context.Context, tx txn) error {
 				var limit string
-				err := tx.QueryRowContext(ctx, "SHOW idle_in_transaction_session_timeout").Scan(&limit)
+				err := tx.queryRow(ctx, "SHOW idle_in_transaction_session_timeout").Scan(&limit)
 				require.Equal(t, "1min", limit)
 				return err
 			}))))

@@ -2,7 +2,6 @@ package fencesqltest
 
 import (
 	"context"
-	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -25,8 +24,8 @@ func onLedger(t *testing.T, backends []backend, test func(t *testing.T, s *site)
 	})
 }
 
-func (s *site) newLedger(db *sql.DB) *ledger.Ledger {
-	l, err := ledger.New(s.t.Context(), s.newPool(), db)
+func (s *site) newLedger(db database) *ledger.Ledger {
+	l, err := ledger.New(s.t.Context(), s.newPool(), db.DB)
 	require.NoError(s.t, err)
 	return l
 }
@@ -100,7 +99,7 @@ func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
 	const serializable = "&default_transaction_isolation=serializable"
 	onLedger(t, []backend{onPgx.with("serializable", serializable), onPq.with("serializable", serializable)}, func(t *testing.T, s *site) {
 		var begun atomic.Int64
-		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
+		db, err := openSpy(s.api, string(s.driver), s.dsn, func(statement string) {
 			if statement == "BEGIN" {
 				begun.Add(1)
 			}
@@ -135,7 +134,7 @@ func TestTheLedgerRetriesConflictsForAsLongAsItHasTheLock(t *testing.T) {
 				RETURN NEW;
 			END $$;
 			CREATE TRIGGER conflict BEFORE INSERT ON transfer FOR EACH ROW EXECUTE FUNCTION conflict()`)
-		l, err := ledger.New(t.Context(), s.pool, s.db)
+		l, err := ledger.New(t.Context(), s.pool, s.db.DB)
 		require.NoError(t, err)
 		require.NoError(t, l.Transfer(t.Context(), transfer("k", "a0", "a1", 10)))
 

@@ -2,12 +2,10 @@ package fencesqltest
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fencesqltest/snippets"
@@ -73,12 +71,9 @@ func (s *site) requireTruthful(deposit func(context.Context, mishap) error) {
 }
 
 func TestPgxpoolIsFencedAndTruthful(t *testing.T) {
-	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
-		db, err := pgxpool.New(t.Context(), s.dsn)
-		require.NoError(t, err)
-		defer db.Close()
+	on(t, []backend{onNative, onPooledNative}, func(t *testing.T, s *site) {
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return snippets.Pgxpool(ctx, s.store, db, func(tx pgx.Tx) error {
+			return snippets.Pgxpool(ctx, s.store.Store, s.db.native, func(ctx context.Context, tx pgx.Tx) error {
 				_, err := tx.Exec(ctx, "UPDATE wallet SET cents = cents + 1")
 				return m.after(err, func(statement string) { _, _ = tx.Exec(ctx, statement) })
 			})
@@ -87,9 +82,9 @@ func TestPgxpoolIsFencedAndTruthful(t *testing.T) {
 }
 
 func (s *site) openGORM() *gorm.DB {
-	dialector := gormpostgres.New(gormpostgres.Config{Conn: s.db})
+	dialector := gormpostgres.New(gormpostgres.Config{Conn: s.db.DB})
 	if s.dialect == fencesql.MySQL {
-		dialector = gormmysql.New(gormmysql.Config{Conn: s.db})
+		dialector = gormmysql.New(gormmysql.Config{Conn: s.db.DB})
 	}
 	db, err := gorm.Open(dialector, &gorm.Config{PrepareStmt: true, Logger: logger.Discard})
 	require.NoError(s.t, err)
@@ -109,7 +104,7 @@ func TestGORMIsFencedAndTruthful(t *testing.T) {
 	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
 		db := s.openGORM()
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return snippets.GORM(ctx, s.store, db, func(_ context.Context, tx *gorm.DB) error { return depositByGORM(tx, m) })
+			return snippets.GORM(ctx, s.store.Store, db, func(_ context.Context, tx *gorm.DB) error { return depositByGORM(tx, m) })
 		})
 		require.NoError(t, db.First(new(wallet)).Error, "the session has changed its parent")
 	})
@@ -120,7 +115,7 @@ func TestClaimFencesGORMsTransactionAndLeavesItsStatementCacheAlone(t *testing.T
 		db := s.openGORM()
 		deposit := func(ctx context.Context, m mishap) error {
 			return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-				if err := s.store.Claim(ctx, tx.Statement.ConnPool.(fencesql.SQLTx)); err != nil {
+				if err := s.store.Store.Claim(ctx, tx.Statement.ConnPool.(fencesql.SQLTx)); err != nil {
 					return err
 				}
 				return depositByGORM(tx, m)
@@ -144,20 +139,20 @@ func depositBySqlx(ctx context.Context, db *sqlx.DB, tx *sqlx.Tx, m mishap) erro
 
 func TestSqlxIsFencedAndTruthful(t *testing.T) {
 	onEach(t, []backend{onPgx, onPq, onMariaDB}, func(t *testing.T, s *site) {
-		db := sqlx.NewDb(s.db, string(s.driver))
+		db := sqlx.NewDb(s.db.DB, string(s.driver))
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return snippets.Sqlx(ctx, s.store, db, func(ctx context.Context, tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
+			return snippets.Sqlx(ctx, s.store.Store, db, func(ctx context.Context, tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
 		})
 	})
 }
 
 func TestClaimFencesATransactionOfSqlx(t *testing.T) {
 	on(t, []backend{onPq, onLimitedMariaDB}, func(t *testing.T, s *site) {
-		db := sqlx.NewDb(s.db, string(s.driver))
+		db := sqlx.NewDb(s.db.DB, string(s.driver))
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
 			tx := db.MustBeginTx(ctx, nil)
 			defer func() { _ = tx.Rollback() }()
-			if err := errors.Join(s.store.Claim(ctx, tx), depositBySqlx(ctx, db, tx, m)); err != nil {
+			if err := errors.Join(s.store.Store.Claim(ctx, tx), depositBySqlx(ctx, db, tx, m)); err != nil {
 				return err
 			}
 			return tx.Commit()
@@ -168,20 +163,20 @@ func TestClaimFencesATransactionOfSqlx(t *testing.T) {
 func TestClaimInsideTxKnowsTheTransactionInAWrapper(t *testing.T) {
 	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
 		store := s.newStore(s.db, fencesql.WithStrict())
-		require.NoError(t, store.Tx(s.own("payer"), underLock(s.pool, func(ctx context.Context, tx *sql.Tx) error {
-			return store.Claim(ctx, &sqlx.Tx{Tx: tx})
+		require.NoError(t, store.Tx(s.own("payer"), underLock(s.pool, func(ctx context.Context, tx txn) error {
+			return store.Store.Claim(ctx, &sqlx.Tx{Tx: tx.(sqlTxn).Tx})
 		})))
 	})
 }
 
 func TestBunIsFenced(t *testing.T) {
 	onEach(t, []backend{onBun, onPgx}, func(t *testing.T, s *site) {
-		db := bun.NewDB(s.db, pgdialect.New())
+		db := bun.NewDB(s.db.DB, pgdialect.New())
 		for name, set := range map[string]func(context.Context, *wallet) error{
-			"Tx": func(ctx context.Context, w *wallet) error { return snippets.Bun(ctx, s.store, db, w) },
+			"Tx": func(ctx context.Context, w *wallet) error { return snippets.Bun(ctx, s.store.Store, db, w) },
 			"Claim": func(ctx context.Context, w *wallet) error {
 				return db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
-					claimed := s.store.Claim(ctx, tx)
+					claimed := s.store.Store.Claim(ctx, tx)
 					_, err := tx.NewUpdate().Model(w).WherePK().Exec(ctx)
 					return errors.Join(claimed, err)
 				})

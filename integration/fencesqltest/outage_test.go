@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/databases"
 	"github.com/redlock/redlock/internal/testkit/timing"
@@ -34,11 +36,25 @@ func (c *loginCounter) Connect(context.Context) (driver.Conn, error) {
 const pooled = 16
 
 // fullPool returns a store with used, idle connections, and the count of later logins.
-func (s *site) fullPool(dsn string) (*fencesql.Store, *atomic.Int64) {
+func (s *site) fullPool(dsn string) (store, *atomic.Int64) {
 	counter := &loginCounter{inner: s.db.Driver(), dsn: dsn}
-	db := sql.OpenDB(counter)
+	var db database
+	if s.api == viaSQL {
+		db.DB = sql.OpenDB(counter)
+		db.SetMaxIdleConns(pooled)
+	} else {
+		var err error
+		db, err = openNative(s.api, dsn, func(c *pgxpool.Config) {
+			// As on a busy pool: by default, a connection is checked after an idle second.
+			c.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+			c.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+				counter.logins.Add(1)
+				return nil
+			}
+		})
+		require.NoError(s.t, err)
+	}
 	s.t.Cleanup(func() { _ = db.Close() })
-	db.SetMaxIdleConns(pooled)
 	useAll := func() {
 		for range pooled {
 			conn, err := db.Conn(s.t.Context())
@@ -54,7 +70,7 @@ func (s *site) fullPool(dsn string) (*fencesql.Store, *atomic.Int64) {
 }
 
 // requireFewLogins checks a Tx on a full pool, one on an empty pool, and several at once.
-func (s *site) requireFewLogins(store *fencesql.Store, logins *atomic.Int64) {
+func (s *site) requireFewLogins(store store, logins *atomic.Int64) {
 	ctx := s.own(resource)
 	for _, callers := range []int64{1, 1, 8} {
 		var results []func() error
@@ -76,24 +92,39 @@ func ownServers(t *testing.T) *databases.Set {
 	return set
 }
 
-func TestTxMakesFewLoginsWhilePostgresIsDownBehindPgBouncer(t *testing.T) {
+func TestTxMakesFewLoginsWhilePostgresIsDown(t *testing.T) {
 	t.Parallel()
-	set, b := ownServers(t), onPooledPq
-	b.create = set.PgBouncer
-	s := newSite(t, b)
-	store, logins := s.fullPool(s.dsn)
+	set := ownServers(t)
+	var checks []func()
+	for _, b := range []backend{onPooledPq, onPooledNative, onNative} {
+		if b.create = set.PgBouncer; b.name == onNative.name {
+			b.create = set.Postgres
+		}
+		s := newSite(t, b)
+		store, logins := s.fullPool(s.dsn)
+		checks = append(checks, func() {
+			if b.name != onNative.name {
+				s.awaitRefusalsOfPgBouncer()
+			}
+			s.requireFewLogins(store, logins)
+		})
+	}
 	require.NoError(t, set.StopPostgres())
+	for _, check := range checks {
+		check()
+	}
+}
 
-	// PgBouncer queues clients until its own login has failed. lib/pq cannot leave that queue.
-	s.database.Driver = databases.PGX
-	probe := s.database.Open(t)
-	require.Eventually(t, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+// PgBouncer queues clients until its own login has failed. lib/pq cannot leave that queue.
+func (s *site) awaitRefusalsOfPgBouncer() {
+	s.server.Driver = databases.PGX
+	probe := s.server.Open(s.t)
+	require.Eventually(s.t, func() bool {
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
 		defer cancel()
 		_, err := probe.ExecContext(ctx, "SELECT 1")
 		return errors.As(err, new(*pgconn.PgError))
 	}, patience, 10*time.Millisecond)
-	s.requireFewLogins(store, logins)
 }
 
 func TestTxMakesFewLoginsOnAReadOnlyMariaDB(t *testing.T) {
@@ -102,7 +133,7 @@ func TestTxMakesFewLoginsOnAReadOnlyMariaDB(t *testing.T) {
 	b.create = ownServers(t).MariaDB
 	s := newSite(t, b)
 	s.exec("CREATE USER service@'127.0.0.1'") // root may write to a read-only server
-	s.exec("GRANT ALL ON %s.* TO service@'127.0.0.1'", s.database.Name)
+	s.exec("GRANT ALL ON %s.* TO service@'127.0.0.1'", s.server.Name)
 	store, logins := s.fullPool(strings.Replace(s.dsn, "root@", "service@", 1) + "&rejectReadOnly=true")
 	s.exec("SET GLOBAL read_only = ON")
 	s.requireFewLogins(store, logins)
@@ -112,7 +143,7 @@ func TestTxMakesFewLoginsOnAReadOnlyMariaDB(t *testing.T) {
 
 func TestDeadPooledConnectionsFailNoTx(t *testing.T) {
 	onEach(t, direct, func(t *testing.T, s *site) {
-		s.db.SetMaxOpenConns(1) // the one that ends the others
+		s.useOneConnection() // the one that ends the others
 		store, logins := s.fullPool(s.dsn)
 		others := "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
 		if s.dialect == fencesql.MySQL {
@@ -140,7 +171,7 @@ func TestForgottenPooledConnectionsFailNoTx(t *testing.T) {
 }
 
 // requireOneLogin checks that a Tx succeeds on a pool of dead connections.
-func (s *site) requireOneLogin(store *fencesql.Store, logins *atomic.Int64) {
+func (s *site) requireOneLogin(store store, logins *atomic.Int64) {
 	ctx, began := s.own(resource), time.Now()
 	err := store.Tx(ctx, add(1))
 	if time.Since(began) >= time.Second {
@@ -148,4 +179,16 @@ func (s *site) requireOneLogin(store *fencesql.Store, logins *atomic.Int64) {
 	}
 	require.NoError(s.t, err)
 	require.EqualValues(s.t, 1, logins.Load())
+}
+
+// To database/sql, each connection of pgx's pool is a new one.
+func TestTxDoesNotBlameTheDatabaseForDeadConnectionsUnderOpenDBFromPool(t *testing.T) {
+	on(t, []backend{onNative}, func(t *testing.T, s *site) {
+		g := s.newGate()
+		native, logins := s.fullPool(g.dsn)
+		g.forget()
+		err := s.newStore(database{DB: native.db.DB}).Tx(s.own(resource), add(1))
+		require.ErrorContains(timing.Sensitive(t), err, "3 connections in a row have failed: the database may have just restarted")
+		require.Zero(t, logins.Load())
+	})
 }

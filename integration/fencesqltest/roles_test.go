@@ -1,7 +1,6 @@
 package fencesqltest
 
 import (
-	"database/sql"
 	"strings"
 	"testing"
 	"time"
@@ -12,8 +11,8 @@ import (
 
 // newRole connects as a user without permissions. It is named after the database, because a
 // server's databases share their users.
-func (s *site) newRole() (name string, db *sql.DB) {
-	name = s.database.Name
+func (s *site) newRole() (name string, db database) {
+	name = s.server.Name
 	if s.dialect == fencesql.MySQL {
 		s.exec("CREATE USER %s@'127.0.0.1'", name)
 		s.exec("GRANT ALL ON wallet TO %s@'127.0.0.1'", name)

@@ -1,6 +1,7 @@
 package fencesqltest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"flag"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/databases"
@@ -40,29 +42,35 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// backend is a database, a driver and an isolation level.
+// backend is a database, a driver, an API and an isolation level.
 type backend struct {
 	name      string
 	dialect   fencesql.Dialect
 	create    func(testing.TB) databases.Database // nil for SQLite
 	driver    databases.Driver
+	api       api
 	params    string
 	isolation sql.IsolationLevel
 }
 
 var (
-	onPgx      = backend{"pgx", fencesql.Postgres, servers.Postgres, databases.PGX, "", sql.LevelDefault}
-	onPq       = backend{"pq", fencesql.Postgres, servers.Postgres, databases.PQ, "", sql.LevelDefault}
-	onPooled   = backend{"pgbouncer-pgx", fencesql.Postgres, servers.PgBouncer, databases.PGX, "", sql.LevelDefault}
-	onPooledPq = backend{"pgbouncer-pq", fencesql.Postgres, servers.PgBouncer, databases.PQ, "", sql.LevelDefault}
-	onBun      = backend{"pgdriver", fencesql.Postgres, servers.Postgres, "pg", "", sql.LevelDefault}
-	onWrapped  = backend{"wrapped-pgx", fencesql.Postgres, servers.Postgres, wrappedPgx, "", sql.LevelDefault}
-	onMariaDB  = backend{"mariadb", fencesql.MySQL, servers.MariaDB, databases.MySQL, "", sql.LevelDefault}
-	onSQLite   = backend{"sqlite", fencesql.SQLite, nil, "sqlite", "&_pragma=busy_timeout(20000)", sql.LevelDefault}
+	onPgx      = backend{name: "pgx", dialect: fencesql.Postgres, create: servers.Postgres, driver: databases.PGX}
+	onPq       = backend{name: "pq", dialect: fencesql.Postgres, create: servers.Postgres, driver: databases.PQ}
+	onPooled   = backend{name: "pgbouncer-pgx", dialect: fencesql.Postgres, create: servers.PgBouncer, driver: databases.PGX}
+	onPooledPq = backend{name: "pgbouncer-pq", dialect: fencesql.Postgres, create: servers.PgBouncer, driver: databases.PQ}
+	onBun      = backend{name: "pgdriver", dialect: fencesql.Postgres, create: servers.Postgres, driver: "pg"}
+	onWrapped  = backend{name: "wrapped-pgx", dialect: fencesql.Postgres, create: servers.Postgres, driver: wrappedPgx}
+	onMariaDB  = backend{name: "mariadb", dialect: fencesql.MySQL, create: servers.MariaDB, driver: databases.MySQL}
+	onSQLite   = backend{name: "sqlite", dialect: fencesql.SQLite, driver: "sqlite", params: "&_pragma=busy_timeout(20000)"}
 
-	postgreses = []backend{onPgx, onPq, onBun, onWrapped, onPooled, onPooledPq}
-	dialects   = []backend{onPgx, onMariaDB, onSQLite}
-	direct     = []backend{onPgx, onPq, onBun, onWrapped, onMariaDB}
+	onNative       = onPgx.via("native-pool", viaPgxpool)
+	onNativeConn   = onPgx.via("native-conn", viaPgxConn)
+	onPooledNative = onPooled.via("pgbouncer-native", viaPgxpool)
+
+	natives    = []backend{onNative, onNativeConn, onPooledNative}
+	postgreses = slices.Concat([]backend{onPgx, onPq, onBun, onWrapped, onPooled, onPooledPq}, natives)
+	dialects   = []backend{onPgx, onNative, onMariaDB, onSQLite}
+	direct     = []backend{onPgx, onPq, onBun, onWrapped, onNative, onMariaDB}
 	networked  = slices.Concat(postgreses, []backend{onMariaDB})
 	drivers    = slices.Concat(networked, []backend{onSQLite})
 
@@ -71,6 +79,8 @@ var (
 		onPgx.at(sql.LevelReadUncommitted), onPgx.at(sql.LevelRepeatableRead), onPgx.at(sql.LevelSerializable),
 		onPq.at(sql.LevelRepeatableRead), onPq.at(sql.LevelSerializable), onBun.at(sql.LevelSerializable),
 		onPooled.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable),
+		onNative.at(sql.LevelReadUncommitted), onNative.at(sql.LevelRepeatableRead), onNativeConn.at(sql.LevelSerializable),
+		onPooledNative.at(sql.LevelRepeatableRead), onPooledNative.at(sql.LevelSerializable),
 		onMariaDB.at(sql.LevelReadUncommitted), onMariaDB.at(sql.LevelReadCommitted), onMariaDB.at(sql.LevelSerializable),
 		onMariaDB.with("snapshots", "&innodb_snapshot_isolation=ON&clientFoundRows=true"),
 		onSQLite.with("wal", "&_pragma=journal_mode(wal)&_txlock=immediate"),
@@ -87,10 +97,18 @@ func (b backend) with(name, params string) backend {
 	return b
 }
 
-// chosen returns the backends to test: with -short, only the first and the last of each dialect.
+func (b backend) via(name string, api api) backend {
+	b.name, b.api = name, api
+	return b
+}
+
+// chosen returns the backends to test: with -short, only the first and the last of each dialect,
+// and of those for TxPgx.
 func chosen(backends []backend) (some []backend) {
 	for i, b := range backends {
-		alike := func(other backend) bool { return other.dialect == b.dialect }
+		alike := func(other backend) bool {
+			return other.dialect == b.dialect && (other.api == viaSQL) == (b.api == viaSQL)
+		}
 		if !testing.Short() || !slices.ContainsFunc(backends[:i], alike) || !slices.ContainsFunc(backends[i+1:], alike) {
 			some = append(some, b)
 		}
@@ -117,13 +135,13 @@ func onEach(t *testing.T, backends []backend, test func(t *testing.T, s *site)) 
 // site is a Redis node, and a database with the table of fencesql and an account of 100 cents.
 type site struct {
 	backend
-	t        *testing.T
-	node     *redlocktest.Node
-	pool     *redlock.Pool
-	database databases.Database
-	dsn      string
-	db       *sql.DB
-	store    *fencesql.Store
+	t      *testing.T
+	node   *redlocktest.Node
+	pool   *redlock.Pool
+	server databases.Database
+	dsn    string
+	db     database
+	store  store
 }
 
 func newSite(t *testing.T, b backend) *site {
@@ -131,9 +149,9 @@ func newSite(t *testing.T, b backend) *site {
 	if b.create == nil {
 		s.dsn = "file:" + filepath.Join(t.TempDir(), "test.db") + "?_pragma=synchronous(off)" + b.params
 	} else {
-		s.database = b.create(t)
-		s.database.Driver = b.driver
-		s.dsn = s.database.DSN() + b.params
+		s.server = b.create(t)
+		s.server.Driver = b.driver
+		s.dsn = s.server.DSN() + b.params
 	}
 	s.pool, s.db = s.newPool(), s.open(s.dsn)
 	s.store = s.newStore(s.db)
@@ -155,17 +173,32 @@ func (s *site) newPool(opts ...redlock.Option) *redlock.Pool {
 	return pool
 }
 
-func (s *site) open(dsn string) *sql.DB {
-	db, err := sql.Open(string(s.driver), dsn)
+func (s *site) open(dsn string) database { return s.openAtMost(0, dsn) }
+
+// openAtMost limits the number of connections, unless conns is 0.
+func (s *site) openAtMost(conns int, dsn string) (db database) {
+	var err error
+	if s.api != viaSQL {
+		db, err = openNative(s.api, dsn, func(c *pgxpool.Config) { c.MaxConns = cmp.Or(int32(conns), c.MaxConns) })
+	} else if db.DB, err = sql.Open(string(s.driver), dsn); err == nil {
+		db.SetMaxOpenConns(conns)
+	}
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = db.Close() })
 	return db
 }
 
-func (s *site) newStore(db *sql.DB, opts ...fencesql.Option) *fencesql.Store {
-	store, err := fencesql.New(db, s.dialect, append(opts, fencesql.WithIsolation(s.isolation))...)
+// useOneConnection gives the site a pool of one connection.
+func (s *site) useOneConnection() {
+	require.NoError(s.t, s.db.Close())
+	s.db = s.openAtMost(1, s.dsn)
+	s.store = s.newStore(s.db)
+}
+
+func (s *site) newStore(db database, opts ...fencesql.Option) store {
+	bare, err := fencesql.New(db.DB, s.dialect, append(opts, fencesql.WithIsolation(s.isolation))...)
 	require.NoError(s.t, err)
-	return store
+	return store{bare, db}
 }
 
 // own takes the resources from whoever has them, as a failover that loses keys would. The former
@@ -220,26 +253,25 @@ func (s *site) awaitWaiters(n int64) {
 
 const readBalance = "SELECT cents FROM wallet WHERE id = 1"
 
-type work = func(context.Context, *sql.Tx) error
+type work = func(context.Context, txn) error
 
 // add reads the balance and writes the sum, so it loses an update unless something keeps others
 // out.
 func add(cents int64) work {
-	return func(ctx context.Context, tx *sql.Tx) error {
+	return func(ctx context.Context, tx txn) error {
 		var balance int64
-		if err := tx.QueryRowContext(ctx, readBalance).Scan(&balance); err != nil {
+		if err := tx.queryRow(ctx, readBalance).Scan(&balance); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE wallet SET cents = %d WHERE id = 1", balance+cents))
-		return err
+		return tx.exec(ctx, fmt.Sprintf("UPDATE wallet SET cents = %d WHERE id = 1", balance+cents))
 	}
 }
 
-func nothing(context.Context, *sql.Tx) error { return nil }
+func nothing(context.Context, txn) error { return nil }
 
 // then runs first, and calls last before the commit.
 func then(first work, last func()) work {
-	return func(ctx context.Context, tx *sql.Tx) error {
+	return func(ctx context.Context, tx txn) error {
 		err := first(ctx, tx)
 		last()
 		return err

@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 )
 
@@ -19,12 +21,31 @@ type spy struct {
 
 const rowsRead = "(the claim is made)"
 
-func openSpy(driverName, dsn string, report func(statement string)) (*sql.DB, error) {
+func openSpy(api api, driverName, dsn string, report func(statement string)) (database, error) {
+	if api != viaSQL {
+		return openNative(api, dsn, func(c *pgxpool.Config) { c.ConnConfig.Tracer = spyTracer(report) })
+	}
 	db, err := sql.Open(driverName, dsn)
 	if err != nil {
-		return nil, err
+		return database{}, err
 	}
-	return sql.OpenDB(spy{db.Driver(), dsn, report}), db.Close()
+	return database{DB: sql.OpenDB(spy{db.Driver(), dsn, report})}, db.Close()
+}
+
+// spyTracer is a spy for TxPgx.
+type spyTracer func(statement string)
+
+type claimKey struct{}
+
+func (report spyTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, query pgx.TraceQueryStartData) context.Context {
+	report(strings.NewReplacer("begin", "BEGIN", "commit", "COMMIT").Replace(query.SQL))
+	return context.WithValue(ctx, claimKey{}, strings.HasPrefix(query.SQL, "WITH ours"))
+}
+
+func (report spyTracer) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryEndData) {
+	if ctx.Value(claimKey{}) == true {
+		report(rowsRead)
+	}
 }
 
 func (s spy) Driver() driver.Driver { return s.inner }

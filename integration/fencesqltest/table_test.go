@@ -37,7 +37,8 @@ func TestAMissingTableSaysWhatToDo(t *testing.T) {
 			_, err := store.Prune(t.Context(), time.Hour)
 			require.ErrorContains(t, err, "call Store.CreateTable")
 		}
-		require.Zero(t, s.db.Stats().InUse)
+		inUse, _ := s.db.usage()
+		require.Zero(t, inUse)
 	})
 }
 
@@ -69,7 +70,7 @@ func TestCreateTableKeepsRowsAndRefusesAnotherTable(t *testing.T) {
 
 func TestTableNamesStayText(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
-		schema := map[fencesql.Dialect]string{fencesql.Postgres: "public", fencesql.MySQL: s.database.Name, fencesql.SQLite: "main"}[s.dialect]
+		schema := map[fencesql.Dialect]string{fencesql.Postgres: "public", fencesql.MySQL: s.server.Name, fencesql.SQLite: "main"}[s.dialect]
 		for _, name := range []string{"select", `x"; DROP TABLE wallet; --`, "x`; DROP TABLE wallet; #", `it's ? $1 %s \ é`, "stored"} {
 			if s.driver == onBun.driver && strings.Contains(name, "'") {
 				// This driver takes the quote for the start of a string, and the claim fails.
@@ -120,7 +121,7 @@ func TestPruneSparesARowThatIsClaimedMeanwhile(t *testing.T) {
 	on(t, dialects, func(t *testing.T, s *site) {
 		require.NoError(t, s.store.Tx(s.own(resource), nothing))
 		s.age()
-		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
+		db, err := openSpy(s.api, string(s.driver), s.dsn, func(statement string) {
 			if strings.HasPrefix(statement, "DELETE") {
 				require.NoError(t, s.store.Tx(s.own(resource), nothing))
 			}
@@ -137,7 +138,7 @@ func TestPruneSparesARowThatIsClaimedMeanwhile(t *testing.T) {
 func TestAFormerOwnerIsRefusedAfterTheRowWasPruned(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
 		former := s.own(resource)
-		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
+		db, err := openSpy(s.api, string(s.driver), s.dsn, func(statement string) {
 			if strings.Contains(statement, "INSERT INTO") {
 				s.lose(former)
 				require.NoError(t, s.store.Tx(s.own(resource), add(1)))

@@ -3,6 +3,7 @@ package mutants
 const (
 	fencesql     = "fencesql"
 	fencesqltest = "integration/fencesqltest"
+	txpgx        = "fencesql/txpgx.go"
 	txscope      = "internal/txscope/txscope.go"
 
 	refusesUnclaimed = "TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed"
@@ -79,7 +80,7 @@ var fencesqlMutants = []mutant{
 		one(txscope, "s != nil && reason.IsCalledFrom(runName)", "s != nil"),
 		check{fencesql, acceptsOthers, "shares the outer lock"}},
 	{"fencesql takes a Tx that has returned for an open one",
-		one(txscope, "return Of(s.tx)", "return s"),
+		one(txscope, "return find(func(other *Scope) bool { return other == s })", "return s"),
 		check{fencesql, "TestALockFromInsideATxServesTheNextOne", "the first Tx has returned"}},
 	{"fencesql guesses between two transactions under one lock",
 		one(txscope, " || slices.ContainsFunc(running.scopes[i+1:], match)", ""),
@@ -253,6 +254,36 @@ var databaseMutants = []mutant{
 	{"fencesql does not name the idle limit",
 		one("fencesql/transaction.go", "t.idleLimit == 0 || ", "true || "),
 		check{fencesqltest, "TestAnIdleTransactionGetsAnErrorThatNamesTheLimit", "its idle limit"}},
+	{"fencesql lets the caller cancel the commit of pgx",
+		one(txpgx, "context.WithoutCancel(ctx)", "ctx"),
+		check{fencesqltest, "TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss/native-pool", "the caller has cancelled the commit"}},
+	{"fencesql commits the caller's transaction on a connection of pgx",
+		one(txpgx, "from.single.TxStatus() != pgxIdle", "false"),
+		check{fencesqltest, "TestTxPgxRefusesAConnectionThatIsInATransaction", "the caller's transaction was committed"}},
+	{"fencesql ignores the isolation level on pgx",
+		one(txpgx, "BeginTx(ctx, l.from.options)", "BeginTx(ctx, *new(O))"),
+		check{fencesqltest, "TestTheIsolationLevelOfTheStoreApplies", "s.isolation.String()"}},
+	{"fencesql overlooks that a statement has ended the transaction of TxPgx",
+		one(txpgx, "wire.TxStatus() == pgxIdle", "false"),
+		check{fencesqltest, "TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer/native-pool", "as a statement"}},
+	{"fencesql overlooks that the function of TxPgx has committed",
+		one("fencesql/pgdrivers.go", `, "tx is closed"`, ""),
+		check{fencesqltest, "TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer/native-pool", "ErrCommitUnknown"}},
+	{"fencesql takes open rows of pgx for an unknown commit",
+		one(txpgx, "wire.IsBusy()", "false"),
+		check{fencesqltest, "TestABatchThatIsLeftOpenIsNamedAndCommitsNothing", "close all rows"}},
+	{"fencesql does not know the size of a pool of pgx",
+		one(txpgx, `"Stat"`, `"None"`),
+		check{fencesqltest, "TestForgottenPooledConnectionsFailNoTx/native-pool", "connections in a row have failed"}},
+	{"fencesql takes a savepoint of pgx for another transaction",
+		one("fencesql/pgdrivers.go", "if wire := pgxWireOf(tx); wire != nil", "if wire := pgxWireOf(tx); false"),
+		check{fencesqltest, "TestClaimPgxKnowsItsTransactionInASavepointOrAWrapper", "taken for another transaction's"}},
+	{"fencesql takes the next TxPgx on a connection for the last",
+		one(txscope, "return other == s })\n\t}", "return other.tx == s.tx })\n\t}"),
+		check{fencesqltest, "TestALockFromInsideATxPgxDoesNotBelongToTheNextOnItsConnection", "the first TxPgx has returned"}},
+	{"fencesql commits after a ClaimPgx with a wrong store",
+		one("fencesql/begun.go", "scope.Refused(errNotPostgres)", ""),
+		check{fencesqltest, "TestAClaimPgxWithAWrongStoreFailsItsTxPgx", "dialect Postgres"}},
 	{"fencesql creates its table before it looks",
 		one("fencesql/table.go", "err := s.readTable(ctx)\n\tif err == nil ||", "_, _ = s.db.ExecContext(ctx, s.CreateTableSQL())\n\terr := s.readTable(ctx)\n\tif err == nil ||"),
 		check{fencesqltest, "TestCreateTableFindsATableInAnAttachedDatabase", "a second table"}},

@@ -20,7 +20,7 @@ import (
 
 // Scope is one run of a transaction's function.
 type Scope struct {
-	tx     any      // the *sql.Tx; read-only, like tokens
+	tx     any      // the *sql.Tx, or the connection of pgx; read-only, like tokens
 	tokens []string // of the write locks under which it began
 
 	mu      sync.Mutex // guards the fields below
@@ -101,7 +101,8 @@ func Of(tx any) *Scope { return find(func(s *Scope) bool { return s.tx == tx }) 
 
 func marked(ctx context.Context, tokens []string) *Scope {
 	if s, ok := ctx.Value(key{}).(*Scope); ok && s.isUnder(tokens) {
-		return Of(s.tx) // the ctx may outlive the function, in a goroutine or in a lock's Context
+		// The ctx may outlive the function, in a goroutine or in a lock's Context.
+		return find(func(other *Scope) bool { return other == s })
 	}
 	return nil
 }

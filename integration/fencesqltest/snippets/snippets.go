@@ -30,12 +30,9 @@ func LockPayee(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, t
 }
 
 // Pgxpool runs fn in a fenced transaction of pgx.
-func Pgxpool(ctx context.Context, store *fencesql.Store, db *pgxpool.Pool, fn func(pgx.Tx) error) error {
-	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		if err := fencesql.ClaimPgx(ctx, store, tx); err != nil {
-			return err
-		}
-		return fn(tx)
+func Pgxpool(ctx context.Context, store *fencesql.Store, db *pgxpool.Pool, fn func(context.Context, pgx.Tx) error) error {
+	return fencesql.TxPgx(ctx, store, db, func(ctx context.Context, tx pgx.Tx) error {
+		return fn(ctx, tx)
 	})
 }
 
