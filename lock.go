@@ -18,7 +18,7 @@ import (
 // unlocked. For mocks, redlocktest.HeldLock returns a held Lock.
 type Lock struct {
 	pool   *Pool           // read-only once the caller has the handle, like ctx
-	ctx    context.Context // of the acquiring call; Lock.promise may add a value
+	ctx    context.Context // of the acquiring call; Lock.runPromised may add a value
 	handle lease.Handle
 }
 

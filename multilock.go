@@ -17,18 +17,20 @@ import (
 //
 // [reserves the free ones]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#a-multilock-of-busy-resources
 func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
-	if err := p.opts.checkSingle(opts); err != nil {
+	call := optionsOfCall(opts)
+	if err := call.checkSingle(); err != nil {
 		return nil, err
 	}
-	return p.lock(ctx, resources, blocking, opts)
+	return p.lock(ctx, resources, blocking, call)
 }
 
 // TryMultiLock is TryLock for all of the resources. Its error names one resource that was held.
 func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
-	if err := p.opts.checkSingle(opts); err != nil {
+	call := optionsOfCall(opts)
+	if err := call.checkSingle(); err != nil {
 		return nil, err
 	}
-	return p.lock(ctx, resources, nonBlocking, opts)
+	return p.lock(ctx, resources, nonBlocking, call)
 }
 
 // contendedTrips is how many round trips outlast the failing rounds of rival callers. Our acquire

@@ -21,7 +21,7 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 			return
 		}
 		accepted++
-		d, pause, err := o.settings(nil)
+		d, pause, err := o.settings(noOptions)
 		require.NoError(t, err)
 		require.True(t, d.Validity > 0 && d.Validity <= d.TTL && d.TTL <= longest && d.NodeTimeout > 0 && d.NodeTimeout <= d.TTL/4, "%+v", d)
 		require.True(t, pause.pauses.min > 0 && pause.pauses.min <= pause.pauses.max && pause.pauses.max <= longest, "%+v", pause)
@@ -44,26 +44,26 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 func TestACallsOptionsOverrideThePools(t *testing.T) {
 	o, err := newPoolOptions([]Option{WithLease(time.Minute), WithRestartGuard(time.Hour), WithLabel("pool"), WithRetry(1, 2)})
 	require.NoError(t, err)
-	d, pause, err := o.settings(nil)
+	d, pause, err := o.settings(noOptions)
 	require.NoError(t, err)
 	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398 * time.Millisecond, Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
 	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, Label: "pool"}, d.Policy)
 	require.Equal(t, pauseRange{1, 2}, pause.pauses)
 
-	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
+	d, _, err = o.settings(optionsOfCall([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")}))
 	require.NoError(t, err)
 	require.False(t, d.Fixed, "a TTL asks for renewals")
 	require.Equal(t, 100*time.Millisecond, d.NodeTimeout, "a quarter of the TTL")
 	require.Equal(t, "call", d.Label)
 
-	d, _, err = o.settings([]LockOption{WithMaxHold(time.Hour)})
+	d, _, err = o.settings(optionsOfCall([]LockOption{WithMaxHold(time.Hour)}))
 	require.NoError(t, err)
 	require.False(t, d.Fixed)
 	require.Equal(t, time.Hour, d.MaxHold)
 
 	o, err = newPoolOptions([]Option{WithMaxHold(time.Hour)})
 	require.NoError(t, err)
-	d, _, err = o.settings([]LockOption{WithLease(time.Second)})
+	d, _, err = o.settings(optionsOfCall([]LockOption{WithLease(time.Second)}))
 	require.NoError(t, err)
 	require.True(t, d.Fixed)
 	require.Zero(t, d.MaxHold)
@@ -72,7 +72,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 func TestTheDefaults(t *testing.T) {
 	o, err := newPoolOptions(nil)
 	require.NoError(t, err)
-	d, pause, err := o.settings(nil)
+	d, pause, err := o.settings(noOptions)
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, d.TTL)
 	require.Equal(t, 3*time.Second, d.NodeTimeout)

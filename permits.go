@@ -56,8 +56,8 @@ var (
 )
 
 // checkSingle returns an error if the options of a multi-resource call include WithPermits.
-func (o *poolOptions) checkSingle(opts []LockOption) error {
-	if l, _ := o.merge(opts); l.permits > 0 {
+func (o *lockOptions) checkSingle() error {
+	if o.permits > 0 {
 		return errPermitsOfSeveral
 	}
 	return nil

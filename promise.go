@@ -24,25 +24,24 @@ func (p *Pool) promiseIn(ctx context.Context) *promise {
 	return found
 }
 
-// promise lets fn, a function under WithRunToCompletion, take further locks during Shutdown. It
-// marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. The caller must
-// run the returned wrapper of fn, which makes Shutdown wait, and ends the exemption when fn
-// returns.
-func (l *Lock) promise(fn func(context.Context) error) func(context.Context) error {
+// runPromised is runToCompletion for a function that may take further locks during Shutdown. It
+// marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. Shutdown waits
+// for fn, and the exemption ends when fn returns.
+func (l *Lock) runPromised(fn func(context.Context) error) error {
 	p := l.pool
 	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
 	if p.life.IsDraining() && !made.outer.isOpen() && l.isReentrant() {
 		// Shutdown has begun, and admitted this call only because it is reentrant. If such calls
 		// got the exemption, a loop of them could delay Shutdown for ever.
-		return fn
+		return l.runToCompletion(l.ctx, fn)
 	}
 	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
-	return func(ctx context.Context) error {
+	return l.runToCompletion(l.ctx, func(ctx context.Context) error {
 		p.life.InUse.Add() // a handoff ends the handle, but fn may go on
 		defer p.life.InUse.Done()
 		defer close(made.returned)
 		return fn(ctx)
-	}
+	})
 }
 
 // isOpen reports whether pr's WithRunToCompletion function, or an enclosing one, is still running.

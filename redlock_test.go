@@ -88,7 +88,7 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 		ps := fakepool.NewPeers(t, 5)
 		p := testPool(t, ps, WithFailover(0))
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
-		terms, _, err := p.opts.settings(nil)
+		terms, _, err := p.opts.settings(noOptions)
 		require.NoError(t, err)
 		a, _, err := p.acquire(bg, &lease.Spec{Settings: &terms, Names: lease.Names{"a", "lock:a"}}, nil)
 		require.NoError(t, err)

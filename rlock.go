@@ -24,13 +24,13 @@ import (
 // Package fencesql does not fence a read lock, so a reader's slow commit can land after the next
 // writer has read. Its Store.Tx says how to use a shared lock of the database instead.
 func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.lock(ctx, []string{resource}, blocking, append(slices.Clip(opts), forReading))
+	return p.lock(ctx, []string{resource}, blocking, optionsOfCall(append(slices.Clip(opts), forReading)))
 }
 
 // TryRLock is TryLock for a read lock. It also returns ErrHeld if a writer is waiting. The other
 // errors are the same as for TryLock.
 func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.lock(ctx, []string{resource}, nonBlocking, append(slices.Clip(opts), forReading))
+	return p.lock(ctx, []string{resource}, nonBlocking, optionsOfCall(append(slices.Clip(opts), forReading)))
 }
 
 // A read lock is an ordinary acquisition, and the nodes keep a set of the readers' tokens. Readers

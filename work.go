@@ -32,20 +32,16 @@ import (
 //
 // [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#do
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := p.Lock(ctx, resource, opts...)
-	if err != nil {
-		return err
-	}
-	return p.runUnder(ctx, l, fn, opts)
+	return p.do(ctx, []string{resource}, fn, optionsOfCall(opts))
 }
 
 // MultiDo is Do for all of the resources, which it takes together as MultiLock does.
 func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := p.MultiLock(ctx, resources, opts...)
-	if err != nil {
+	call := optionsOfCall(opts)
+	if err := call.checkSingle(); err != nil {
 		return err
 	}
-	return p.runUnder(ctx, l, fn, opts)
+	return p.do(ctx, resources, fn, call)
 }
 
 // firstPause is the upper bound of Lead's first pause before it campaigns again.
@@ -76,7 +72,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	term, resign := context.WithCancel(ctx)
 	defer resign()
 	defer context.AfterFunc(p.leading, resign)()
-	opts = append(slices.Clip(opts), forLeading)
+	call := optionsOfCall(append(slices.Clip(opts), forLeading))
 	var result error // of the last run of fn
 	hasLed := false  // once true, no error may claim that fn never ran
 	// unlessLed returns Lead's error when a campaign fails with err. Once fn has run, its last
@@ -91,7 +87,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		return cmp.Or[error](result, &workError{err})
 	}
 	for pause := firstPause; ; {
-		l, err := p.Lock(ctx, name, opts...)
+		l, err := p.lock(ctx, []string{name}, blocking, call)
 		if err != nil {
 			return unlessLed(err)
 		}
@@ -101,7 +97,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return unlessLed(err)
 		}
 		result, hasLed = err, true
-		l.warnOfDefaultMaxHold(opts)
+		l.warnOfDefaultMaxHold(call)
 		// Campaign again only if the lock was lost, or was about to be (its grace period began).
 		if s := l.state(); s.Lost == nil && s.Grace == nil || ctx.Err() != nil {
 			return result
@@ -134,28 +130,25 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	return l.watchWork(l.Context(), fn)
 }
 
-// runUnder runs the function of Do or MultiDo, and unlocks. With WithRunToCompletion, l.promise
-// lets fn take further locks during Shutdown.
-func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
-	defer l.warnOfDefaultMaxHold(opts)
-	if p.opts.runsToCompletion(opts) {
-		fn = l.promise(fn)
-		return l.runToCompletion(l.ctx, fn)
+// do is Do and MultiDo, once their options are parsed.
+func (p *Pool) do(ctx context.Context, resources []string, fn func(ctx context.Context) error, call *lockOptions) error {
+	l, err := p.lock(ctx, resources, blocking, call)
+	if err != nil {
+		return err
+	}
+	defer l.warnOfDefaultMaxHold(call)
+	if call.toCompletion || p.opts.lock.toCompletion {
+		return l.runPromised(fn)
 	}
 	return l.runForCaller(ctx, fn)
-}
-
-// runsToCompletion returns whether WithRunToCompletion applies to a call with opts, which must be
-// valid.
-func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
-	l, _ := o.merge(opts)
-	return l.toCompletion
 }
 
 // runForCaller runs fn under l, lets the caller's ctx cancel it, and unlocks. It warns if fn fails
 // after ctx has ended, because a cancelled write may land after the unlock.
 func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
-	return l.run(ctx, func(work context.Context) error {
+	own, stop := context.WithCancel(ctx) // see run
+	defer stop()
+	return l.run(own, func(work context.Context) error {
 		err := fn(work)
 		if err != nil && ctx.Err() != nil && !errors.Is(context.Cause(work), ErrLost) {
 			l.warnOfCut()
@@ -168,9 +161,13 @@ func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) er
 // of an enclosing lock, one that ctx carries, still cancels fn. That lock's grace period
 // (WithGrace) does not, because it is the time for fn to finish.
 func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
-	work, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	detached, outers := context.WithoutCancel(ctx), AllFromContext(ctx)
+	if len(outers) == 0 {
+		return l.run(detached, fn)
+	}
+	work, cancel := context.WithCancelCause(detached)
 	defer cancel(nil)
-	for _, outer := range AllFromContext(ctx) {
+	for _, outer := range outers {
 		if err := outer.Err(); errors.Is(err, ErrLost) {
 			cancel(err)
 		}
@@ -206,6 +203,10 @@ func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 }
 
 // run calls fn with a context that ends with ctx or with the lock, and then unlocks.
+//
+// ctx must be one that we have derived from the caller's. Bind has the new context cancelled under
+// the lock's mutex, and a cancellation calls methods of the parent, so the caller's implementation
+// of Context would run there.
 func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
 	if l.beginWork() != nil {
 		// Nobody else has the handle yet, so only a loss or Close can have ended it.
@@ -218,10 +219,6 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	// Bind has inner cancelled under the lock's mutex, and a cancellation calls methods of the
-	// parent ctx. This extra layer keeps the caller's implementation of ctx from running there.
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
 	l.handle.Bind(cancel)
@@ -254,16 +251,16 @@ func (l *Lock) warnOfCut() {
 }
 
 // warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the function of a Do or
-// Lead whose opts set no limit of their own. A default that is meant for short work also cuts
+// Lead whose call sets no limit of its own. A default that is meant for short work also cuts
 // leaders and long jobs short. Lead and Do warn once each, so that neither hides the other.
-func (l *Lock) warnOfDefaultMaxHold(opts []LockOption) {
+func (l *Lock) warnOfDefaultMaxHold(call *lockOptions) {
 	limit := l.pool.opts.lock.maxHold
 	if limit == 0 {
 		return
 	}
 	s := l.handle.State()
 	lost, _ := cmp.Or(s.Lost, s.Grace).(*LostError)
-	if lost == nil || lost.Reason != LossMaxHold || optionsOfCall(opts).maxHold > 0 {
+	if lost == nil || lost.Reason != LossMaxHold || call.maxHold > 0 {
 		return
 	}
 	what := "the work under the lock on"

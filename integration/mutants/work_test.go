@@ -3,7 +3,7 @@ package mutants
 // workMutants break the rules for the wait, the grace and the hold of the work under a lock.
 var workMutants = []mutant{
 	{"work: the caller's ctx cuts work that runs to completion",
-		one("work.go", "context.WithCancelCause(context.WithoutCancel(ctx))", "context.WithCancelCause(ctx)"),
+		one("work.go", "detached, outers := context.WithoutCancel(ctx),", "detached, outers := ctx,"),
 		check{locktest, "TestACallerWhoHangsUpDuringACommitDoesNotOverdraw", "the balance"}},
 	{"work: it runs to completion within a lost lock",
 		one("work.go", "return l.Err()", "return nil"),

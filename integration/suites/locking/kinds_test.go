@@ -1,6 +1,7 @@
 package locking
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -103,4 +104,23 @@ func TestLockAllocatesHardlyMoreThanTryLock(t *testing.T) {
 	lock := cost(func() (*redlock.Lock, error) { return p.Lock(bg, "a") })
 	t.Logf("TryLock and Unlock: %.0f allocations; Lock and Unlock: %.0f", try, lock)
 	require.LessOrEqual(t, lock, try+3)
+}
+
+// Its contexts and its options are what Do adds to a pair.
+func TestDoWithTheOptionsOfAPaymentAllocatesLittleMoreThanLock(t *testing.T) {
+	r := NewRig(t, Slow, Processes)
+	p := r.WarmPoolOf(r.URLs()[:1])
+	ctx, cancel := context.WithCancel(bg)
+	defer cancel()
+	lock := testing.AllocsPerRun(500, func() {
+		l, err := p.Lock(ctx, "a")
+		require.NoError(t, err)
+		require.NoError(t, l.Unlock(ctx))
+	})
+	do := testing.AllocsPerRun(500, func() {
+		require.NoError(t, p.Do(ctx, "a", func(context.Context) error { return nil },
+			redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second)))
+	})
+	t.Logf("Lock and Unlock: %.0f allocations; Do: %.0f", lock, do)
+	require.LessOrEqual(t, do, lock+22)
 }
