@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 type sample struct {
 	pairs    int
 	perSec   float64
+	allocs   float64       // of the process, for each pair
 	p50, p99 time.Duration // of Lock alone
 	failed   int
 }
@@ -45,7 +47,7 @@ func measure(l locker, callers int, d time.Duration) sample {
 	var took []time.Duration
 	var s sample
 
-	start := time.Now()
+	allocated, start := mallocs(), time.Now()
 	for own := range slices.Chunk(resources, perCaller) {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), d+callTimeout)
@@ -63,8 +65,15 @@ func measure(l locker, callers int, d time.Duration) sample {
 
 	s.pairs = len(took)
 	s.perSec = float64(s.pairs) / elapsed.Seconds()
+	s.allocs = float64(mallocs()-allocated) / float64(s.pairs)
 	s.p50, s.p99 = quantile(took, 0.5), quantile(took, 0.99)
 	return s
+}
+
+func mallocs() uint64 {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.Mallocs
 }
 
 // loop is one caller. It returns how long Lock took in each pair that succeeded, and the number of
@@ -85,9 +94,10 @@ func loop(ctx context.Context, l locker, resources []string, stop *atomic.Bool) 
 
 type figure interface{ float64 | time.Duration }
 
-func perSec(s sample) float64    { return s.perSec }
-func p50(s sample) time.Duration { return s.p50 }
-func p99(s sample) time.Duration { return s.p99 }
+func perSec(s sample) float64      { return s.perSec }
+func allocations(s sample) float64 { return s.allocs }
+func p50(s sample) time.Duration   { return s.p50 }
+func p99(s sample) time.Duration   { return s.p99 }
 
 func median[T figure](ss []sample, f func(sample) T) T {
 	var vs []T

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/examples/payments/ledger"
 	"github.com/redlock/redlock/fencesql"
@@ -41,8 +42,9 @@ type payFunc func(ctx context.Context, t ledger.Transfer) error
 type bank struct {
 	urls   []string
 	db     *sql.DB
-	keys   atomic.Int64 // numbers the transfers
-	booked int          // how many have been acknowledged
+	native *pgxpool.Pool // as many connections as db
+	keys   atomic.Int64  // numbers the transfers
+	booked int           // how many have been acknowledged
 }
 
 // BenchmarkPayments measures payments a second, with Redis and PostgreSQL 2 ms away. Every variant
@@ -57,7 +59,8 @@ func BenchmarkPayments(b *testing.B) {
 		open func(testing.TB) payFunc
 	}{
 		{"row locks", bank.byRowLocks}, {"row locks, batched", bank.byBatchedRowLocks}, {redsyncName, bank.byRedsync},
-		{redlockName, bank.byRedlock}, {"redlock, payer only", bank.byPayersLock}, {"redlock, batched", bank.byLedger},
+		{redlockName, bank.byRedlock}, {"redlock, pgxpool", bank.byRedlockOnPgxpool},
+		{"redlock, payer only", bank.byPayersLock}, {"redlock, batched", bank.byLedger},
 	} {
 		if selected(b, v.name) {
 			ls = append(ls, locker{name: v.name})
@@ -100,8 +103,12 @@ func openBank(b testing.TB) *bank {
 	k := &bank{urls: there[:nodes], db: database.Open(b)}
 	k.db.SetMaxOpenConns(bankConns)
 	k.db.SetMaxIdleConns(bankConns)
+	var err error
+	k.native, err = pgxpool.New(b.Context(), fmt.Sprint(database.DSN(), "&pool_max_conns=", bankConns))
+	require.NoError(b, err)
+	b.Cleanup(k.native.Close)
 	k.openLedger(b).Close() // creates the tables
-	_, err := k.db.Exec(`INSERT INTO accounts SELECT id, $1, $1 FROM (SELECT generate_series(0, $2 - 1)::text UNION SELECT $3) AS ids(id)`,
+	_, err = k.db.Exec(`INSERT INTO accounts SELECT id, $1, $1 FROM (SELECT generate_series(0, $2 - 1)::text UNION SELECT $3) AS ids(id)`,
 		bankOpening, bankAccounts, hotAccount)
 	require.NoError(b, err)
 	return k
@@ -276,10 +283,14 @@ var errRefused = errors.New("the key is used, or the funds are insufficient")
 // approve returns the two balances, or errRefused.
 func approve(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) (map[string]int64, error) {
 	balances, err := readBalances(ctx, tx, read, t.Key, t.From, t.To)
-	if err == nil && (len(balances) < 2 || balances[t.From] < t.Amount) {
+	if err == nil && !covers(balances, t) {
 		return nil, errRefused
 	}
 	return balances, err
+}
+
+func covers(balances map[string]int64, t ledger.Transfer) bool {
+	return len(balances) == 2 && balances[t.From] >= t.Amount
 }
 
 // readBalances runs a query whose rows have an account, its balance, and whether an idempotency key
@@ -290,6 +301,14 @@ func readBalances(ctx context.Context, tx *sql.Tx, query string, args ...any) (m
 		return nil, err
 	}
 	defer rows.Close()
+	return scanBalances(rows)
+}
+
+func scanBalances(rows interface {
+	Next() bool
+	Scan(dest ...any) error
+	Err() error
+}) (map[string]int64, error) {
 	balances := map[string]int64{}
 	for rows.Next() {
 		var id string
