@@ -119,31 +119,44 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
-// After a minute it stops, and leaves the rest to the next call.
+// It stops after a minute or 1000 payouts. Failed payouts are reported, and left to later calls.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
-		for {
-			var t Transfer
-			err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
-				return tx.QueryRowContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent LIMIT 1`).
-					Scan(&t.Key, &t.From, &t.To, &t.Cents)
-			})
-			if errors.Is(err, sql.ErrNoRows) {
-				return nil
-			}
+		var due []Transfer
+		err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			// In a fixed order, payouts that always fail could use up every call's minute.
+			rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer
+				WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
 			if err != nil {
 				return err
 			}
-			if err := send(ctx, t); err != nil {
-				return err
+			defer rows.Close()
+			for due = nil; rows.Next(); {
+				var t Transfer
+				if err := rows.Scan(&t.Key, &t.From, &t.To, &t.Cents); err != nil {
+					return err
+				}
+				due = append(due, t)
+			}
+			return rows.Err()
+		})
+		var failed error
+		for _, t := range due {
+			if err != nil || ctx.Err() != nil {
+				break
+			}
+			limit, cancel := context.WithTimeout(ctx, 10*time.Second)
+			refusal := send(limit, t)
+			cancel()
+			if refusal != nil {
+				failed = errors.Join(failed, errors.New("payout "+t.Key+" has failed"), refusal)
+				continue
 			}
 			err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
 				return err
 			})
-			if err != nil {
-				return err
-			}
 		}
+		return errors.Join(failed, err, ctx.Err())
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
 }

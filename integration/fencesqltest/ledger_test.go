@@ -170,3 +170,100 @@ func TestATakeoverBetweenTransactionsNeitherLosesNorRepeatsAPayout(t *testing.T)
 		require.Equal(t, []int64{40, 60, 2}, []int64{s.cents("a0"), s.cents("bank"), s.number("SELECT count(*) FROM transfer WHERE sent")})
 	})
 }
+
+// onPayouts runs a test with 20 unsent payouts, whose keys are p01 to p20.
+func onPayouts(t *testing.T, backends []backend, test func(t *testing.T, s *site, l *ledger.Ledger)) {
+	onLedger(t, backends, func(t *testing.T, s *site) {
+		s.exec("INSERT INTO transfer SELECT to_char(i, 'FMp00'), 'a0', 'bank', 1 FROM generate_series(1, 20) i")
+		test(t, s, s.newLedger(s.db))
+	})
+}
+
+func (s *site) sent() int64 { return s.number("SELECT count(*) FROM transfer WHERE sent") }
+
+func TestARefusedPayoutIsReportedAndBlocksNoOther(t *testing.T) {
+	onPayouts(t, []backend{onPgx, onPq}, func(t *testing.T, s *site, l *ledger.Ledger) {
+		for range 2 {
+			err := l.SendPayouts(t.Context(), func(_ context.Context, payout ledger.Transfer) error {
+				if payout.Key == "p03" {
+					return errRefused
+				}
+				return nil
+			})
+			require.ErrorIs(t, err, errRefused)
+			require.EqualValues(t, 19, s.sent())
+			require.ErrorContains(t, err, "p03")
+		}
+		require.NoError(t, l.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error { return nil }))
+		require.EqualValues(t, 20, s.sent())
+	})
+}
+
+func TestAPayoutThatHangsBlocksNoOther(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the timeout of a payout")
+	}
+	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
+		err := l.SendPayouts(t.Context(), func(ctx context.Context, payout ledger.Transfer) error {
+			if payout.Key == "p03" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		require.EqualValues(t, 19, s.sent())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NotErrorIs(t, err, redlock.ErrLost)
+	})
+}
+
+func TestABankThatIsDownIsAskedOnceForEachPayout(t *testing.T) {
+	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
+		asked := 0
+		err := l.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
+			asked++
+			return errRefused
+		})
+		require.ErrorIs(t, err, errRefused)
+		require.Equal(t, 20, asked)
+		require.Zero(t, s.sent())
+	})
+}
+
+// Each call has time for five payouts. All 100 calls miss the good one with a chance of 3e-13.
+func TestRefusedPayoutsCannotUseUpTheTimeOfEveryCall(t *testing.T) {
+	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
+		for call := 0; call < 100 && s.sent() == 0; call++ {
+			ctx, timeIsUp := context.WithCancel(t.Context())
+			refused := 0
+			err := l.SendPayouts(ctx, func(_ context.Context, payout ledger.Transfer) error {
+				if payout.Key == "p20" {
+					return nil
+				}
+				if refused++; refused == 5 {
+					timeIsUp()
+				}
+				return errRefused
+			})
+			timeIsUp()
+			require.ErrorIs(t, err, errRefused)
+			require.LessOrEqual(t, refused, 5, "payouts are sent after the ctx has ended")
+		}
+		require.EqualValues(t, 1, s.sent())
+	})
+}
+
+func TestAnErrorOfTheDatabaseEndsThePayoutsAndHidesNoRefusal(t *testing.T) {
+	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
+		s.exec("ALTER TABLE transfer ADD CONSTRAINT broken CHECK (NOT sent)")
+		asked := 0
+		err := l.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
+			if asked++; asked == 1 {
+				return errRefused
+			}
+			return nil
+		})
+		require.ErrorIs(t, err, errRefused)
+		require.ErrorContains(t, err, "broken")
+		require.Equal(t, 2, asked)
+	})
+}
