@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	_ "github.com/go-sql-driver/mysql"
@@ -32,7 +33,7 @@ type Set struct {
 
 	postgres, pgBouncer, mariaDB lazy
 	created                      atomic.Int64 // numbers the databases
-	stopped                      atomic.Bool  // by StopPostgres, so databases cannot be dropped
+	stopped                      atomic.Bool  // PostgreSQL is down, so databases cannot be dropped
 }
 
 // Start returns a Set with durable commits that ends with the test.
@@ -74,6 +75,20 @@ func (s *Set) MariaDB(t testing.TB) Database {
 func (s *Set) StopPostgres() error {
 	s.stopped.Store(true)
 	return s.postgres.close()
+}
+
+// RestartPostgres shuts PostgreSQL down as an operator's restart does, calls whileDown, and starts
+// the server again with its data and address. Use it only on a Set that no other test shares.
+func (s *Set) RestartPostgres(whileDown func()) error {
+	if s.postgres.server == nil {
+		return errors.New("PostgreSQL has not been started")
+	}
+	s.stopped.Store(true) // whileDown may end the test
+	if err := s.postgres.server.restart(syscall.SIGINT, whileDown); err != nil {
+		return err
+	}
+	s.stopped.Store(false)
+	return nil
 }
 
 // Close ends the servers and removes their data.

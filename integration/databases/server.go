@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -49,7 +49,7 @@ func start(p program) (*server, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	for range 5 { // another process may take the port that we have found free
-		if err = s.run(); !errors.Is(err, errPortTaken) {
+		if err = s.runOnFreePort(); !errors.Is(err, errPortTaken) {
 			break
 		}
 	}
@@ -69,16 +69,37 @@ func (s *server) prepare() error {
 	return nil
 }
 
-// run starts the server on a free port. It watches the log: whoever answers on the port may be
-// another process.
-func (s *server) run() error {
+func (s *server) runOnFreePort() error {
 	l, err := net.Listen("tcp", host+":0")
 	if err != nil {
 		return err
 	}
 	s.addr = l.Addr().String()
-	args, err := s.command(s.dir, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
-	if err := errors.Join(err, l.Close()); err != nil {
+	if err := l.Close(); err != nil {
+		return err
+	}
+	return s.run()
+}
+
+// restart ends the server with a signal, calls whileDown, and starts it at the same address.
+func (s *server) restart(stop syscall.Signal, whileDown func()) error {
+	if err := s.process.Signal(stop); err != nil {
+		return err
+	}
+	select {
+	case <-s.exited:
+	case <-time.After(startTimeout):
+		return fmt.Errorf("the server at %s has not ended", s.addr)
+	}
+	whileDown()
+	return s.run()
+}
+
+// run starts the server at its address. It watches the log: whoever answers on the port may be
+// another process.
+func (s *server) run() error {
+	args, err := s.command(s.dir, strings.TrimPrefix(s.addr, host+":"))
+	if err != nil {
 		return err
 	}
 	log, err := os.Create(filepath.Join(s.dir, "log"))
