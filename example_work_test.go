@@ -94,7 +94,8 @@ func ExampleWithGrace() {
 	// saving the position
 }
 
-// Leader election. After a loss, Lead campaigns again.
+// Leader election. After a loss, Lead campaigns again by itself. After an error of the function,
+// the loop does.
 func ExamplePool_Lead() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
@@ -108,22 +109,35 @@ func ExamplePool_Lead() {
 	defer pool.Close()
 	ctx, stop := context.WithCancel(context.Background()) // in a service: signal.NotifyContext
 	defer stop()
+	terms := 0
 	schedule := func(ctx context.Context, term uint64) error {
 		fmt.Println("leading, with a fencing token:", term > 0)
+		if terms++; terms == 1 {
+			return errors.New("the database is restarting")
+		}
 		stop()
 		<-ctx.Done()
 		return nil
 	}
 
-	err = pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
-		term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
-		// schedule returns once ctx has ended and all its work has stopped.
-		return schedule(ctx, term)
-	})
-	if err != nil && ctx.Err() == nil {
-		log.Print("this process no longer campaigns: ", err)
+	for {
+		err := pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
+			term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
+			// schedule works until ctx ends, and returns only when all its work has stopped.
+			return schedule(ctx, term)
+		})
+		if ctx.Err() != nil || errors.Is(err, redlock.ErrClosed) {
+			break
+		}
+		log.Print("the leader has stopped: ", err)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
 	}
-	// Output: leading, with a fencing token: true
+	// Output:
+	// leading, with a fencing token: true
+	// leading, with a fencing token: true
 }
 
 // Several hosts start the same job at midnight. One of them runs it, even if it is done or has

@@ -50,8 +50,9 @@ const firstPause = time.Second
 // Lead runs a leader election: of all processes that call Lead with this name, one at a time runs
 // fn. Lead waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same
 // errors. fn should work until its ctx ends. If fn returns earlier, even with an error, Lead
-// releases the lock and returns fn's result. When the caller's ctx ends or [Pool.Shutdown] is
-// called, Lead ends fn's ctx and returns fn's result.
+// releases the lock and returns fn's result. The process then no longer campaigns, so call Lead in
+// a loop, as the example does, or exit. When the caller's ctx ends or [Pool.Shutdown] is called,
+// Lead ends fn's ctx and returns fn's result.
 //
 // If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
 // lock does, so that fn can stop before another process leads. For Lead, [WithGrace] defaults to a

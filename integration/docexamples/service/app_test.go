@@ -16,12 +16,13 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/docexamples"
 	"github.com/redlock/redlock/integration/fencesqltest/snippets"
+	"github.com/redlock/redlock/integration/harness"
 )
 
 const (
 	payers        = 8
 	paymentsOfJob = 40
-	failure       = "FAILED: " // in the log of a process
+	failure       = "FAILED: " // in the log of a process, before the subject that has failed
 )
 
 // payment has the options of the README's Withdraw.
@@ -31,6 +32,8 @@ var payment = []redlock.LockOption{
 
 // days is the scheduler's clock: the test says when a day's job is due.
 var days = make(chan string)
+
+var errNoDay = errors.New("the scheduler's clock is broken")
 
 // A request names an idempotency key, the account that pays, and one that a transfer credits.
 type request struct{ key, payer, payee string }
@@ -74,7 +77,11 @@ func fetchStatement(ctx context.Context, pool *redlock.Pool, r request) error {
 func send(ctx context.Context, pool *redlock.Pool, background *sync.WaitGroup, req request) error {
 	return do(ctx, pool, "account:"+req.payer, func(ctx context.Context) error {
 		err := store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			if _, err := tx.ExecContext(ctx, `INSERT INTO entries VALUES ($1, $2, -1)`, req.key, req.payer); err != nil {
+			result, err := tx.ExecContext(ctx, `INSERT INTO entries VALUES ($1, $2, -1) ON CONFLICT DO NOTHING`, req.key, req.payer)
+			if err != nil {
+				return err
+			}
+			if n, err := result.RowsAffected(); n == 0 { // an earlier attempt has booked it
 				return err
 			}
 			return snippet(func(ctx context.Context, pool *redlock.Pool) error {
@@ -105,26 +112,35 @@ func followUp(ctx context.Context, pool *redlock.Pool, r request) {
 	time.Sleep(100 * time.Millisecond) // so that some are under way at each SIGTERM
 	err := docexamples.Retry(ctx, func(ctx context.Context) error {
 		return do(ctx, pool, "account:"+r.payer, func(ctx context.Context) error {
-			return store.Tx(ctx, func(_ context.Context, tx *sql.Tx) error { return record(tx, followedUp, r.key) })
+			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, `INSERT INTO events (process, kind, subject) SELECT $1, $2, $3
+					WHERE NOT EXISTS (SELECT FROM events WHERE kind = $2 AND subject = $3)`, os.Getenv(envName), followedUp, r.key)
+				return err
+			})
 		}, payment...)
 	})
 	if err != nil {
-		log.Print(failure, "the follow-up of ", r.key, ": ", err)
+		log.Print(failure, "follow-up/", r.key, ": ", err)
 	}
 }
 
 // runJobs campaigns, and starts the daily jobs. Like the Stop of a cron library, it does not wait
-// for a job that is running, so the pool's Shutdown has to.
-func runJobs(ctx context.Context, pool *redlock.Pool) {
+// for a job that is running, so the pool's Shutdown has to. An empty day makes it fail.
+func runJobs(ctx context.Context, pool *redlock.Pool) error {
 	var leader sync.WaitGroup
 	defer leader.Wait()
-	leader.Go(func() { campaign(ctx, pool) })
+	ctx, resign := context.WithCancel(ctx)
+	defer resign()
+	leader.Go(func() { campaign(ctx, anyVersion{pool}, announce) })
 	for {
 		select {
 		case day := <-days:
+			if day == "" {
+				return errNoDay
+			}
 			go bill(ctx, pool, day)
 		case <-ctx.Done():
-			return
+			return nil
 		}
 	}
 }
@@ -146,27 +162,56 @@ func bill(ctx context.Context, pool *redlock.Pool, day string) {
 		err = record(db, jobSkipped, day)
 	}
 	if err != nil {
-		log.Print(failure, "the job of ", day, ": ", err)
+		log.Print(failure, day, ": ", err)
 	}
 }
 
-// campaign is a leader that writes through fencesql.
-func campaign(ctx context.Context, pool *redlock.Pool) {
-	err := lead(ctx, pool, "scheduler", func(ctx context.Context) error {
-		term := fmt.Sprint(redlock.FromContext(ctx).Fence())
-		err := store.Tx(context.WithoutCancel(ctx), func(_ context.Context, tx *sql.Tx) error { return record(tx, termBegan, term) })
-		if err != nil {
-			if ctx.Err() != nil { // it has resigned before it began
-				return nil
-			}
-			return err
+type elector interface {
+	Lead(ctx context.Context, name string, fn func(context.Context) error, opts ...redlock.LockOption) error
+}
+
+// campaign is the leader of docs/patterns.md.
+func campaign(ctx context.Context, pool elector, schedule func(ctx context.Context, term uint64) error) {
+	for {
+		err := pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
+			term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
+			// schedule works until ctx ends, and returns only when all its work has stopped.
+			return schedule(ctx, term)
+		})
+		if ctx.Err() != nil || errors.Is(err, redlock.ErrClosed) {
+			break
 		}
-		<-ctx.Done()
-		return record(db, termEnded, term)
-	})
-	if err != nil && ctx.Err() == nil {
-		log.Print(failure, "this process no longer campaigns: ", err)
+		log.Print("the leader has stopped: ", err)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
 	}
+}
+
+// announce is the leader's work: it announces each new entry, through fencesql. It returns the
+// first error of the database.
+func announce(ctx context.Context, fence uint64) error {
+	term := fmt.Sprint("term/", fence)
+	write := func(fn func(context.Context, *sql.Tx) error) error { return store.Tx(context.WithoutCancel(ctx), fn) }
+	err := write(func(_ context.Context, tx *sql.Tx) error { return record(tx, termBegan, term) })
+	if err != nil && ctx.Err() != nil { // it has resigned before it began
+		return nil
+	}
+	for err == nil && harness.Sleep(ctx, 200*time.Millisecond) {
+		err = write(func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO events (process, kind, subject) SELECT $1, $2, id FROM (`+unannounced+`) AS due`,
+				os.Getenv(envName), announced)
+			return err
+		})
+	}
+	if ctx.Err() != nil {
+		err = record(db, termEnded, term)
+	}
+	if err != nil {
+		log.Print(failure, term, ": ", err)
+	}
+	return err
 }
 
 // record stores an event of this process.

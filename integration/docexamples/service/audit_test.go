@@ -23,9 +23,18 @@ const (
 	jobBegan   event = "job began"   // the day
 	jobEnded   event = "job ended"
 	jobSkipped event = "job skipped"
-	termBegan  event = "term began" // the fencing token
+	termBegan  event = "term began" // "term/" and the fencing token
 	termEnded  event = "term ended"
+	announced  event = "announced" // by the leader; the ID of an entry
 	signalled  event = "signalled" // the test sends SIGTERM to the process; no subject
+	// The process has logged a failure since the restart of the database. Its subject is a key, a
+	// day, a term, or "follow-up/" and a key.
+	reported event = "reported"
+)
+
+const (
+	unannounced = `SELECT id FROM entries EXCEPT SELECT subject FROM events WHERE kind = 'announced'`
+	failures    = `(SELECT subject FROM events WHERE kind = 'reported')`
 )
 
 type execer interface {
@@ -50,7 +59,8 @@ func createTables(t *testing.T, db *sql.DB) {
 		INSERT INTO entries SELECT 'deposit' || i, 'payer' || i, 1e9 FROM generate_series(0, %d - 1) i;
 		INSERT INTO payees SELECT 'payee' || i, 0 FROM generate_series(0, %d - 1) i;
 		CREATE VIEW terms AS SELECT b.subject, b.process, b.at AS began, e.at AS ended FROM events b
-			LEFT JOIN events e ON e.kind = 'term ended' AND e.subject = b.subject WHERE b.kind = 'term began'`, payers, payees))
+			LEFT JOIN events e ON e.kind = 'term ended' AND e.subject = b.subject WHERE b.kind = 'term began'
+			AND b.subject NOT IN %s`, payers, payees, failures))
 	require.NoError(t, err)
 }
 
@@ -61,19 +71,19 @@ type rule struct {
 }
 
 var rules = map[string]rule{
-	"each request is accepted once, so no answer was cut off": {
-		`SELECT subject FROM events WHERE kind = 'accepted' GROUP BY subject HAVING count(*) > 1`,
-		`INSERT INTO events SELECT * FROM events WHERE kind = 'accepted' LIMIT 1`},
+	"each request that has not failed is accepted once, so no answer was cut off": {
+		`SELECT subject FROM events WHERE kind = 'accepted' AND subject NOT IN ` + failures + ` GROUP BY subject HAVING count(*) > 1`,
+		`INSERT INTO events SELECT * FROM events WHERE kind = 'accepted' ORDER BY at LIMIT 1`},
 	"each accepted request is booked": {
 		`SELECT subject FROM events WHERE kind = 'accepted' EXCEPT SELECT id FROM entries`,
 		`DELETE FROM entries WHERE id LIKE 'statement%'`},
 	"each transfer is credited once": {
 		`SELECT sum(cents)::TEXT FROM payees HAVING sum(cents) <> (SELECT count(*) FROM entries WHERE id LIKE 'transfer%')`,
 		`UPDATE payees SET cents = cents + 1`},
-	"each transfer's follow-up has run once": {
+	"each transfer's follow-up has run, or its failure is logged": {
 		`SELECT id FROM entries LEFT JOIN events ON kind = 'followed up' AND subject = id
-			WHERE id LIKE 'transfer%' GROUP BY id HAVING count(kind) <> 1`,
-		`DELETE FROM events WHERE at = (SELECT max(at) FROM events WHERE kind = 'followed up')`},
+			WHERE id LIKE 'transfer%' AND 'follow-up/' || id NOT IN ` + failures + ` GROUP BY id HAVING count(kind) <> 1`,
+		`DELETE FROM events WHERE at = (SELECT min(at) FROM events WHERE kind = 'followed up')`},
 	"each job has run once": {
 		`SELECT subject FROM events WHERE kind LIKE 'job%' GROUP BY subject HAVING count(*) FILTER (WHERE kind = 'job began') <> 1`,
 		`UPDATE events SET kind = 'job began' WHERE kind = 'job skipped'`},
@@ -81,10 +91,13 @@ var rules = map[string]rule{
 		fmt.Sprintf(`SELECT format('%%s has %%s payments', subject, count(id)) FROM events LEFT JOIN entries ON id LIKE subject || '/%%'
 			WHERE kind = 'job began' GROUP BY at, subject HAVING count(id) <> %d`, paymentsOfJob),
 		`DELETE FROM entries WHERE id LIKE 'day%/7'`},
+	"a leader has announced each entry once, also after the restart of the database": {
+		`SELECT id FROM entries LEFT JOIN events ON kind = 'announced' AND subject = id GROUP BY id HAVING count(kind) <> 1`,
+		`DELETE FROM events WHERE at = (SELECT max(at) FROM events WHERE kind = 'announced')`},
 	"one process leads at a time": {
 		`SELECT b.process FROM terms a, terms b WHERE a.began < b.began AND (a.ended IS NULL OR b.began < a.ended)`,
 		`DELETE FROM events WHERE at = (SELECT min(ended) FROM terms)`},
-	"a leader changes only when its process gets SIGTERM": {
+	"a leader changes only when it fails or its process gets SIGTERM": {
 		`SELECT process FROM terms t WHERE NOT EXISTS (SELECT FROM events WHERE kind = 'signalled' AND process = t.process AND at < t.ended)`,
 		`DELETE FROM events WHERE kind = 'signalled'`},
 }

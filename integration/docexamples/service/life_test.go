@@ -5,6 +5,7 @@ package service
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -69,15 +70,28 @@ func TestAServiceThatFollowsTheManualComesToNoHarm(t *testing.T) {
 	d.deploy(quorum)
 	d.tick(underBoth)
 
-	// 4. The end.
+	// 4. A restart of the database. No deploy follows, which would replace a leader that has given
+	// up.
+	d.restartDatabase()
+	d.beginDay()
+
+	// 5. The end. The audit says if no leader has caught up.
 	stopLoad()
+	d.awaitJobs()
+	_ = harness.Poll(30*time.Second, func() error {
+		if d.count(unannounced) > 0 {
+			return errors.New("the leader is behind")
+		}
+		return nil
+	})
 	for i := range d.Processes {
 		d.stop(i)
 	}
 	audit(t, d.db)
 	assert.Positive(t, d.count(`SELECT FROM events b, events s, events e WHERE (b.kind, s.kind, e.kind) = ($1, $2, $3)
 		AND b.subject = e.subject AND b.process = s.process AND s.at BETWEEN b.at AND e.at`, jobBegan, signalled, jobEnded), "jobs that got SIGTERM")
-	t.Logf("%d requests, %d jobs and %d terms, through %d SIGTERMs", d.events(accepted), d.events(jobBegan), d.events(termBegan), d.events(signalled))
+	t.Logf("%d requests, %d jobs and %d terms, through %d SIGTERMs; the restart of the database caused %d failures",
+		d.events(accepted), d.events(jobBegan), d.events(termBegan), d.events(signalled), d.events(reported))
 }
 
 // The service has other names and work than the examples of Patterns, so it cannot import them.
@@ -97,19 +111,24 @@ func TestTheServiceHasTheOptionsOfPatterns(t *testing.T) {
 	}
 }
 
-// jobLasts is about how long a job takes.
-const jobLasts = 1500 * time.Millisecond
+const (
+	jobLasts = 1500 * time.Millisecond // about how long a job takes
+	// downtime is so long that pgx checks each idle connection before its next use.
+	downtime = 2 * time.Second
+)
 
 // deployment is the service's two processes, with their servers and database.
 type deployment struct {
 	*harness.World
-	db      *sql.DB
-	dsn     string
-	command string   // the path of redlock
-	addrs   []string // by process
-	names   []string // by process: the name of its present run
-	version version  // of the processes that start from now on
-	day     string   // of the latest job
+	postgres *databases.Set
+	db       *sql.DB
+	dsn      string
+	command  string   // the path of redlock
+	addrs    []string // by process
+	names    []string // by process: the name of its present run
+	version  version  // of the processes that start from now on
+	day      string   // of the latest job
+	mayFail  bool     // the database has been stopped
 }
 
 func newDeployment(t *testing.T) *deployment {
@@ -118,7 +137,7 @@ func newDeployment(t *testing.T) *deployment {
 	postgres := &databases.Set{NoSync: true}
 	t.Cleanup(func() { assert.NoError(t, postgres.Close()) })
 	database := postgres.Postgres(t)
-	d := &deployment{db: database.Open(t), dsn: database.DSN(), version: oneServer, command: filepath.Join(t.TempDir(), "redlock"),
+	d := &deployment{postgres: postgres, db: database.Open(t), dsn: database.DSN(), version: oneServer, command: filepath.Join(t.TempDir(), "redlock"),
 		World: harness.NewWorld(t, harness.Standalone{Timing: harness.Defaults, Nodes: 3, Fresh: true}, harness.WithSeed(seed))}
 	createTables(t, d.db)
 	out, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-ldflags=-s -w", "-o", d.command, "./cmd/redlock").CombinedOutput()
@@ -159,13 +178,50 @@ func (d *deployment) restart(i int, within time.Duration) {
 	d.await("a process leads", 1, `SELECT FROM terms WHERE ended IS NULL`)
 }
 
-// stop sends SIGTERM to a process, which must end without a failure or an error in its log.
+// restartDatabase restarts PostgreSQL under load, between two jobs. It stays down until the work of
+// the leader has failed in each process.
+func (d *deployment) restartDatabase() {
+	d.awaitJobs()
+	for i := range d.Processes {
+		d.checkLog(i)
+	}
+	d.mayFail = true
+	require.NoError(d.T, d.postgres.RestartPostgres(func() {
+		time.Sleep(downtime)
+		for _, p := range d.Processes {
+			d.Await(p.Name+" fails as the leader", func() error {
+				if !strings.Contains(p.Log(), failure+"term/") {
+					return fmt.Errorf("its log:\n%s", p.Log())
+				}
+				return nil
+			})
+		}
+	}))
+}
+
+// stop sends SIGTERM to a process, which must end without a crash.
 func (d *deployment) stop(i int) {
 	p := d.Processes[i]
 	require.NoError(d.T, recordOf(d.db, d.names[i], signalled, ""))
 	require.NoError(d.T, p.Stop())
 	require.Empty(d.T, d.Notes().Crashed)
-	require.Empty(d.T, regexp.MustCompile(`.*(`+failure+`|ERROR).*`).FindAllString(p.Log(), 5), "in the log of %s", d.names[i])
+	d.checkLog(i)
+}
+
+// checkLog requires that the pool of a process has logged no error. The service's own failures are
+// allowed only after the database was stopped, and are then recorded for the audit.
+func (d *deployment) checkLog(i int) {
+	text := d.Processes[i].Log()
+	require.Empty(d.T, regexp.MustCompile(`.*ERROR.*`).FindAllString(text, 5), "in the log of %s", d.names[i])
+	for _, line := range regexp.MustCompile(failure+`(.*?): .*`).FindAllStringSubmatch(text, -1) {
+		require.True(d.T, d.mayFail, "in the log of %s: %s", d.names[i], line[0])
+		require.NoError(d.T, recordOf(d.db, d.names[i], reported, line[1]))
+	}
+}
+
+// awaitJobs returns when no job is running.
+func (d *deployment) awaitJobs() {
+	d.await("the jobs end", d.events(jobBegan), `SELECT FROM events WHERE kind = $1`, jobEnded)
 }
 
 // beginDay has a new day's job fall due, and returns the process that runs it.

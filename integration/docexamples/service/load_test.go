@@ -44,7 +44,7 @@ func post(addr, path string, form url.Values) (status int, err error) {
 }
 
 // startLoad starts the clients. Like a load balancer, each tries another process if it gets no
-// answer. stop returns when all requests have theirs.
+// answer, and repeats a request that has failed. stop returns when all requests have succeeded.
 func startLoad(t *testing.T, addrs []string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -54,12 +54,14 @@ func startLoad(t *testing.T, addrs []string) (stop func()) {
 			for n := 0; n < mostRequests && harness.Sleep(ctx, 20*time.Millisecond); n++ {
 				form := url.Values{"key": {fmt.Sprint(kind, c, "-", n)},
 					"payer": {fmt.Sprint("payer", rand.N(payers))}, "payee": {fmt.Sprint("payee", rand.N(payees))}}
-				status := 0
-				err := harness.Poll(time.Minute, func() (err error) {
-					status, err = post(addrs[rand.N(len(addrs))], string(kind), form)
+				err := harness.Poll(time.Minute, func() error {
+					status, err := post(addrs[rand.N(len(addrs))], string(kind), form)
+					if err == nil && status != http.StatusOK {
+						return fmt.Errorf("status %d", status)
+					}
 					return err
 				})
-				if !assert.NoError(t, err) || !assert.Equal(t, http.StatusOK, status, "the answer to %v", form) {
+				if !assert.NoError(t, err, "the answer to %v", form) {
 					return
 				}
 			}

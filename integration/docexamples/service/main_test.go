@@ -24,9 +24,9 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	var background sync.WaitGroup
-	background.Go(func() { runJobs(ctx, pool) })
+	failed := make(chan error, 2)
+	background.Go(func() { failed <- runJobs(ctx, pool) })
 	server := &http.Server{Addr: os.Getenv("ADDR"), Handler: routes(pool, &background)}
-	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
 	select {
 	case err = <-failed:

@@ -110,10 +110,12 @@ func do(ctx context.Context, pool *redlock.Pool, name string, work func(context.
 	}).run(ctx, pool, name, opts...)
 }
 
-// lead is Pool.Lead in any version.
-func lead(ctx context.Context, pool *redlock.Pool, name string, work func(context.Context) error) error {
+// anyVersion has Pool.Lead in any version.
+type anyVersion struct{ pool *redlock.Pool }
+
+func (v anyVersion) Lead(ctx context.Context, name string, work func(context.Context) error, opts ...redlock.LockOption) error {
 	if inner == nil {
-		return pool.Lead(ctx, name, work)
+		return v.pool.Lead(ctx, name, work, opts...)
 	}
-	return pool.Lead(ctx, name, func(ctx context.Context) error { return inner.Lead(ctx, name, work) })
+	return v.pool.Lead(ctx, name, func(ctx context.Context) error { return inner.Lead(ctx, name, work, opts...) }, opts...)
 }
