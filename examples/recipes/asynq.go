@@ -2,6 +2,8 @@ package recipes
 
 import (
 	"context"
+	"log/slog"
+	"time"
 
 	"github.com/hibiken/asynq"
 	"github.com/redlock/redlock"
@@ -9,24 +11,42 @@ import (
 
 // RunAsynqScheduler runs a scheduler in one process of all that call it, until ctx ends. It calls
 // create for each term, because a scheduler that was shut down cannot start again. create must also
-// register the tasks.
+// register the tasks, and should set a PostEnqueueFunc: asynq does not log a failure to enqueue.
+//
+// If create fails, RunAsynqScheduler logs the error, and campaigns again after a second.
 func RunAsynqScheduler(ctx context.Context, pool *redlock.Pool, name string, create func() (*asynq.Scheduler, error)) error {
-	err := pool.Lead(ctx, name, func(ctx context.Context) error {
-		scheduler, err := create()
-		if err != nil {
-			return err
+	for {
+		var failed error
+		err := pool.Lead(ctx, name, func(ctx context.Context) error {
+			if failed = runAsynqTerm(ctx, create); failed != nil {
+				slog.Error("asynq scheduler failed", "name", name, "error", failed)
+			}
+			return nil
+		})
+		if ctx.Err() != nil {
+			return nil // we were asked to stop, perhaps while another process led
 		}
-		if err := scheduler.Start(); err != nil { // not Run, which stops only on signals
-			return err
+		if failed == nil {
+			return err // the pool has ended, or the name is invalid
 		}
-		defer scheduler.Shutdown()
-		// ctx ends when we are asked to stop, or the lock is about to end: Shutdown has the grace
-		// of Lead.
-		<-ctx.Done()
-		return nil
-	})
-	if ctx.Err() != nil {
-		return nil // we were asked to stop, perhaps while another process led
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
 	}
-	return err
+}
+
+func runAsynqTerm(ctx context.Context, create func() (*asynq.Scheduler, error)) error {
+	scheduler, err := create()
+	if err != nil {
+		return err
+	}
+	if err := scheduler.Start(); err != nil { // not Run, which stops only on signals
+		return err
+	}
+	defer scheduler.Shutdown()
+	// ctx ends when we are asked to stop, or the lock is about to end: Shutdown has the grace of
+	// Lead.
+	<-ctx.Done()
+	return nil
 }

@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,4 +48,32 @@ func TestOneAsynqSchedulerAtATimeEnqueuesTasks(t *testing.T) {
 		require.NoError(t, <-ended)
 	}
 	require.IsNonDecreasing(t, order)
+}
+
+// The first scheduler cannot be created, and one task of the second can never be enqueued again.
+func TestAsynqEnqueuesTasksAfterAFailureAndBesideATaskThatFails(t *testing.T) {
+	t.Parallel()
+	server := asynq.RedisClientOpt{Addr: redlocktest.Start(t, 1).Node(0).Addr()}
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	var created, refused atomic.Int32
+	var enqueued atomic.Bool // after a refusal
+	err := RunAsynqScheduler(ctx, newHosts(t)[0], "asynq", func() (*asynq.Scheduler, error) {
+		if created.Add(1) == 1 {
+			return nil, errDatabase
+		}
+		s := asynq.NewScheduler(server, &asynq.SchedulerOpts{LogLevel: asynq.ErrorLevel, PostEnqueueFunc: func(_ *asynq.TaskInfo, err error) {
+			if err != nil {
+				refused.Add(1)
+			} else if refused.Load() > 0 {
+				enqueued.Store(true)
+				stop()
+			}
+		}})
+		_, errBad := s.Register("@every 1s", asynq.NewTask("duplicate", nil), asynq.TaskID("the same"))
+		_, errGood := s.Register("@every 1s", asynq.NewTask("report", nil))
+		return s, errors.Join(errBad, errGood)
+	})
+	require.NoError(t, err)
+	require.True(t, enqueued.Load())
 }

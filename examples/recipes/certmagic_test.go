@@ -3,6 +3,7 @@ package recipes
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -65,4 +66,36 @@ func TestACertmagicLockThatWasLostIsTakenAgainBeforeTheNextAttempt(t *testing.T)
 		require.NoError(t, err)
 		require.True(t, locked)
 	})
+}
+
+// pickyIssuer refuses the first request of all, and each for bad.example.com.
+type pickyIssuer struct {
+	issuer
+	asked atomic.Int32
+}
+
+func (i *pickyIssuer) Issue(ctx context.Context, request *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
+	if i.asked.Add(1) == 1 || request.DNSNames[0] == "bad.example.com" {
+		return nil, errors.New("the authority refuses")
+	}
+	return i.issuer.Issue(ctx, request)
+}
+
+func TestARefusedCertificateIsReportedAndBlocksNoLaterOne(t *testing.T) {
+	t.Parallel()
+	var config *certmagic.Config
+	cache := certmagic.NewCache(certmagic.CacheOptions{
+		GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return config, nil },
+	})
+	defer cache.Stop()
+	config = certmagic.New(cache, certmagic.Config{
+		Storage: &CertmagicStorage{Storage: &certmagic.FileStorage{Path: t.TempDir()}, Pool: newHosts(t)[0]},
+		Issuers: []certmagic.Issuer{&pickyIssuer{}},
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, name := range []string{"example.com", "bad.example.com", "bad.example.com"} {
+		require.ErrorContains(t, config.ObtainCertSync(ctx, name), "the authority refuses", name)
+	}
+	require.NoError(t, config.ObtainCertSync(ctx, "example.com"))
 }
