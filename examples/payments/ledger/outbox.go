@@ -53,15 +53,19 @@ func (l *Ledger) SendOutbox(ctx context.Context, send Sender) error {
 func (l *Ledger) deliver(ctx context.Context, w *window, send Sender) (pause time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
-	seqs, events, err := l.readEvents(ctx, *w)
+	seqs, texts, err := l.readEvents(ctx, *w)
 	if err != nil {
 		return retryInterval, err
 	}
-	if len(events) == 0 {
+	if len(seqs) == 0 {
 		w.after = 0
 		return pollInterval, nil
 	}
-	switch err := send(ctx, events); {
+	events, err := decode(texts)
+	if err == nil {
+		err = send(ctx, events)
+	}
+	switch {
 	case err != nil && len(events) > 1:
 		w.size = len(events) / 2
 		return pollInterval, fmt.Errorf("%d events: %w", len(events), err)
@@ -80,7 +84,7 @@ func (l *Ledger) deliver(ctx context.Context, w *window, send Sender) (pause tim
 	return pause, nil
 }
 
-func (l *Ledger) readEvents(ctx context.Context, w window) (seqs []int64, events []Receipt, err error) {
+func (l *Ledger) readEvents(ctx context.Context, w window) (seqs []int64, texts [][]byte, err error) {
 	rows, err := l.cfg.DB.QueryContext(ctx, `SELECT seq, event FROM outbox WHERE seq > $1 ORDER BY seq LIMIT $2`, w.after, w.size)
 	if err != nil {
 		return nil, nil, err
@@ -92,11 +96,19 @@ func (l *Ledger) readEvents(ctx context.Context, w window) (seqs []int64, events
 		if err := rows.Scan(&seq, &text); err != nil {
 			return nil, nil, err
 		}
-		var event Receipt
-		if err := json.Unmarshal(text, &event); err != nil {
-			return nil, nil, fmt.Errorf("event %d: %w", seq, err)
-		}
-		seqs, events = append(seqs, seq), append(events, event)
+		seqs, texts = append(seqs, seq), append(texts, text)
 	}
-	return seqs, events, rows.Err()
+	return seqs, texts, rows.Err()
+}
+
+// decode returns one receipt for each text, even with an error. A damaged event is thus isolated
+// like one that the receiver refuses.
+func decode(texts [][]byte) ([]Receipt, error) {
+	events := make([]Receipt, len(texts))
+	for i, text := range texts {
+		if err := json.Unmarshal(text, &events[i]); err != nil {
+			return events, err
+		}
+	}
+	return events, nil
 }

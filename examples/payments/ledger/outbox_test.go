@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -68,4 +71,47 @@ func TestWhatTheReceiverRefusesDoesNotBlockTheOutbox(t *testing.T) {
 			require.Len(t, got, len(batch))
 		})
 	}
+}
+
+func TestAnEventThatCannotBeDecodedIsReportedAndDoesNotBlockTheOutbox(t *testing.T) {
+	l := newSite(t).open(map[string]int64{"a": 100, "b": 0})
+	_, err := l.settle([]Transfer{{"0", "a", "b", 1}, {"1", "a", "b", 1}, {"2", "a", "b", 1}}, regular)
+	require.NoError(t, err)
+	_, err = l.cfg.DB.Exec(`UPDATE outbox SET event = 'damaged' WHERE seq = 2`)
+	require.NoError(t, err)
+
+	var got []Receipt
+	var failures error
+	w := &window{size: maxEvents}
+	for range 10 {
+		_, err := l.deliver(t.Context(), w, func(_ context.Context, events []Receipt) error {
+			got = append(got, events...)
+			return nil
+		})
+		failures = errors.Join(failures, err)
+	}
+	require.Len(t, got, 2)
+	require.ErrorContains(t, failures, "event 2")
+}
+
+func TestTheOutboxGoesOnAfterAnErrorOfTheDatabase(t *testing.T) {
+	l := newSite(t).open(map[string]int64{"a": 100, "b": 0})
+	_, err := l.settle([]Transfer{{"key", "a", "b", 1}}, regular)
+	require.NoError(t, err)
+	_, err = l.cfg.DB.Exec(`CREATE TRIGGER broken BEFORE DELETE ON outbox BEGIN SELECT RAISE(FAIL, 'the disk is full'); END`)
+	require.NoError(t, err)
+	var logged strings.Builder
+	l.cfg.Log = slog.New(slog.NewTextHandler(&logged, nil))
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	deliveries := 0
+	require.NoError(t, l.SendOutbox(ctx, func(context.Context, []Receipt) error {
+		if deliveries++; deliveries == 2 {
+			cancel()
+		}
+		return nil
+	}))
+	require.Equal(t, 2, deliveries)
+	require.Contains(t, logged.String(), "the disk is full")
 }
