@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// CertmagicStorage stores in another storage, and locks with Pool.
+// CertmagicStorage stores in another storage, and locks with Pool. Switch all processes to it
+// together, because the storage's own locks and the adapter's locks do not exclude each other.
 type CertmagicStorage struct {
 	certmagic.Storage
 	Pool  *redlock.Pool

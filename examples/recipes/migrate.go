@@ -12,6 +12,10 @@ import (
 // MigrateUp brings a database up to date. If several processes call it, the first one does the
 // work, and the others find it done. open runs under the lock, because migrate.New already writes
 // to the database. MigrateUp closes what open returns.
+//
+// Use it with drivers that lock only within one process, such as SQLite, ClickHouse and Cassandra.
+// If the lock is lost, the current migration runs to its end, and other processes get ErrDirty. Do
+// not force a version meanwhile.
 func MigrateUp(ctx context.Context, pool *redlock.Pool, name string, open func() (*migrate.Migrate, error)) error {
 	return pool.Do(ctx, name, func(ctx context.Context) error {
 		m, err := open()
