@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -123,22 +124,9 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
 		var due []Transfer
-		err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			// In a fixed order, payouts that always fail could use up every call's minute.
-			rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer
-				WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
-			if err != nil {
-				return err
-			}
-			defer rows.Close()
-			for due = nil; rows.Next(); {
-				var t Transfer
-				if err := rows.Scan(&t.Key, &t.From, &t.To, &t.Cents); err != nil {
-					return err
-				}
-				due = append(due, t)
-			}
-			return rows.Err()
+		err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
+			due, err = unsent(ctx, tx)
+			return err
 		})
 		var failed error
 		for _, t := range due {
@@ -149,7 +137,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			refusal := send(limit, t)
 			cancel()
 			if refusal != nil {
-				failed = errors.Join(failed, errors.New("payout "+t.Key+" has failed"), refusal)
+				failed = errors.Join(failed, fmt.Errorf("payout %s: %w", t.Key, refusal))
 				continue
 			}
 			err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
@@ -159,4 +147,21 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 		}
 		return errors.Join(failed, err, ctx.Err())
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
+}
+
+// unsent shuffles the payouts, or those that always fail could use up every call's minute.
+func unsent(ctx context.Context, tx *sql.Tx) (due []Transfer, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var t Transfer
+		if err := rows.Scan(&t.Key, &t.From, &t.To, &t.Cents); err != nil {
+			return nil, err
+		}
+		due = append(due, t)
+	}
+	return due, rows.Err()
 }
