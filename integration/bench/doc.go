@@ -9,7 +9,7 @@
 //
 // With -v, the pools' warnings are shown. The environment can change a run:
 //
-//	REDLOCK_BENCH_ONLY    a regular expression for the variants to compare; '^redlock$' alone gives a clean -cpuprofile
+//	REDLOCK_BENCH_ONLY    a regular expression for the variants; one alone gives a clean -cpuprofile
 //	REDLOCK_BENCH_ROUNDS  the number of rounds in a comparison; more of them steady a p99
 //	REDLOCK_BENCH_PLOT    the path to which BenchmarkSweep writes its plot, as SVG
 package bench

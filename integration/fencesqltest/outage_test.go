@@ -71,7 +71,10 @@ func (s *site) fullPool(dsn string) (store, *atomic.Int64) {
 
 // requireFewLogins checks a Tx on a full pool, one on an empty pool, and several at once.
 func (s *site) requireFewLogins(store store, logins *atomic.Int64) {
-	ctx := s.own(resource)
+	ctx, each := s.own(resource), int64(3)
+	if s.name == onNative.name { // it can tell a failed login from a dead connection
+		each = 1
+	}
 	for _, callers := range []int64{1, 1, 8} {
 		var results []func() error
 		for range callers {
@@ -80,7 +83,7 @@ func (s *site) requireFewLogins(store store, logins *atomic.Int64) {
 		for _, result := range results {
 			require.Error(s.t, result())
 		}
-		require.LessOrEqual(s.t, logins.Swap(0), 3*callers, "logins of %d callers", callers)
+		require.LessOrEqual(s.t, logins.Swap(0), each*callers, "logins of %d callers", callers)
 		require.NoError(s.t, ctx.Err(), "Tx has waited for the database")
 	}
 }
