@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"iter"
 	"reflect"
 
 	"github.com/redlock/redlock/internal/txscope"
@@ -65,17 +66,25 @@ func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
 // our statements: bun replaces placeholders by its own rules, and GORM's PrepareStmt keeps each
 // statement that it has seen.
 func unwrap(tx SQLTx) SQLTx {
-	for v := reflect.ValueOf(tx); v.IsValid() && v.CanInterface(); {
+	for v := range layersOf(tx) {
 		if bare, ok := v.Interface().(*sql.Tx); ok && bare != nil {
 			return bare
 		}
-		if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
-			v = v.Elem()
-		} else {
-			v = embeddedTx(v)
-		}
 	}
 	return tx
+}
+
+// layersOf has tx, and then what it points to or embeds as Tx, and so on.
+func layersOf(tx any) iter.Seq[reflect.Value] {
+	return func(yield func(reflect.Value) bool) {
+		for v := reflect.ValueOf(tx); v.IsValid() && v.CanInterface() && yield(v); {
+			if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+				v = v.Elem()
+			} else {
+				v = embeddedTx(v)
+			}
+		}
+	}
 }
 
 // embeddedTx returns the embedded field Tx of a struct; the zero Value if there is none.
@@ -109,8 +118,11 @@ func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	}
 	query := func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }
 	rollback := func() { _ = tx.Rollback(ctx) } // if ctx has ended, pgx closes the connection
-	scope, isPostgres := txscope.Of(pgxIdentity(tx)), s != nil && s.dialect == dialects[Postgres]
-	switch {
+	var scope *txscope.Scope
+	if txscope.Inside(ctx, tokensOf(locksOf(ctx))) { // elsewhere, call no method beyond those of PgxTx
+		scope = txscope.Of(pgxIdentity(tx))
+	}
+	switch isPostgres := s != nil && s.dialect == dialects[Postgres]; {
 	case isPostgres && scope != nil:
 		return s.claimInside(ctx, query, scope)
 	case isPostgres:

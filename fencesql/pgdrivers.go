@@ -55,10 +55,10 @@ type pgxWire interface {
 // value. It also returns nil for a transaction whose connection is back in its pool.
 func pgxWireOf(value any) pgxWire {
 	defer func() { _ = recover() }() // the getters of mocks panic
-	v := reflect.ValueOf(value)
-	if isReleasedPgxTx(v) {
+	if isReleasedPgxTx(value) {
 		return nil
 	}
+	v := reflect.ValueOf(value)
 	if conn := v.MethodByName("Conn"); conn.IsValid() {
 		v = resultOf(conn)
 	}
@@ -69,15 +69,17 @@ func pgxWireOf(value any) pgxWire {
 	return wire
 }
 
-// isReleasedPgxTx returns whether v is a *pgxpool.Tx that has ended, so that another goroutine may
-// be using its connection. No method tells that without running a statement. Should pgx rename the
-// field, we read a status that does not matter, because COMMIT and ROLLBACK fail in any case.
-func isReleasedPgxTx(v reflect.Value) bool {
-	if v.Type().String() != "*pgxpool.Tx" {
-		return false
+// isReleasedPgxTx returns whether tx is or embeds a *pgxpool.Tx that has ended, so that another
+// goroutine may be using its connection. No method tells that without running a statement. If we
+// miss it, the outcome is still right, because COMMIT and ROLLBACK say that tx has ended.
+func isReleasedPgxTx(tx any) bool {
+	for v := range layersOf(tx) {
+		if v.Type().String() == "pgxpool.Tx" && v.Kind() == reflect.Struct {
+			conn := v.FieldByName("c")
+			return conn.Kind() == reflect.Pointer && conn.IsNil()
+		}
 	}
-	conn := v.Elem().FieldByName("c")
-	return conn.Kind() == reflect.Pointer && conn.IsNil()
+	return false
 }
 
 // pgxIdentity returns the same value for a transaction of pgx, its savepoints and its wrappers.

@@ -58,7 +58,9 @@ type transaction struct {
 func (t *transaction) commit() error {
 	err := t.end(func(ctx context.Context) error {
 		if err := t.link.checkCommit(ctx); err != nil {
-			_ = t.link.rollback(ctx)
+			if rolledBack := t.link.rollback(ctx); t.endedEarly(rolledBack) {
+				err = rolledBack
+			}
 			return t.commitError(err, false)
 		}
 		return t.commitError(t.link.commit(ctx), true)

@@ -32,7 +32,8 @@ type PgxCommitter[R Row] interface {
 //
 // The options of s apply, and its dialect must be Postgres. Create s on the same database as db;
 // stdlib.OpenDBFromPool makes the *sql.DB for that from a pool. A connection must not be in a
-// transaction already.
+// transaction already. A wrapper of a pool should pass on the method Stat, or TxPgx skips only two
+// dead connections after a restart of the database.
 //
 // fn must neither commit nor roll back tx, not even in a deferred call. It must close its rows and
 // batches, or nothing is committed. It passes the ctx of a further write lock to [ClaimPgx]: see
@@ -130,7 +131,9 @@ func (l *pgxLink[T, R, O]) end(finish func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(l.life, l.from.store.commitTimeout)
 	defer cancel()
 	err := finish(ctx)
-	if errors.Is(err, ErrCommitUnknown) && ctx.Err() != nil {
+	// pgx can be set up to send a cancel request. PostgreSQL then stops waiting for a synchronous
+	// standby, and confirms a commit that a failover could lose.
+	if ctx.Err() != nil && (err == nil || errors.Is(err, ErrCommitUnknown)) {
 		return errNoAnswer
 	}
 	return err

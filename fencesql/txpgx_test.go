@@ -3,19 +3,34 @@ package fencesql
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
 // mockPgx is a pool and a transaction of pgx in one, as a service's unit tests have them. It grants
 // a claim of one row. integration/fencesqltest has the real pgx.
-type mockPgx struct{ sent []string }
+type mockPgx struct {
+	sent       []string
+	lateCommit bool // COMMIT succeeds only once it is cancelled
+}
 
 func (m *mockPgx) BeginTx(context.Context, struct{}) (*mockPgx, error) { return m, m.send("BEGIN") }
-func (m *mockPgx) Commit(context.Context) error                        { return m.send("COMMIT") }
 func (m *mockPgx) Rollback(context.Context) error                      { return m.send("ROLLBACK") }
-func (m *mockPgx) Conn() *struct{}                                     { panic("a mock has no connection") }
+
+func (m *mockPgx) Commit(ctx context.Context) error {
+	if m.lateCommit {
+		<-ctx.Done()
+	}
+	return m.send("COMMIT")
+}
+
+func (m *mockPgx) Conn() *struct{} {
+	_ = m.send("Conn")
+	panic("a mock has no connection")
+}
 
 func (m *mockPgx) QueryRow(context.Context, string, ...any) Row {
 	return scanFunc(func(dest ...any) error {
@@ -29,12 +44,25 @@ func (m *mockPgx) send(statement string) error {
 	return nil
 }
 
-func TestTxPgxAndClaimPgxWorkOnAMock(t *testing.T) {
+func TestTxPgxWorksOnAMock(t *testing.T) {
 	_, s := newFake(t, Postgres)
-	m, ctx := new(mockPgx), locked(t.Context(), t, "a")
-	require.NoError(t, TxPgx(ctx, s, m, func(ctx context.Context, tx *mockPgx) error { return ClaimPgx(ctx, s, tx) }))
-	require.NoError(t, ClaimPgx(ctx, s, m))
-	require.Equal(t, []string{"BEGIN", "claim", "claim", "COMMIT", "claim"}, m.sent)
+	m := new(mockPgx)
+	require.NoError(t, TxPgx(locked(t.Context(), t, "a"), s, m, func(ctx context.Context, tx *mockPgx) error { return ClaimPgx(ctx, s, tx) }))
+	require.Equal(t, []string{"BEGIN", "claim", "claim", "COMMIT"}, slices.DeleteFunc(m.sent, func(call string) bool { return call == "Conn" }))
+}
+
+// A strict mock fails its test at a call that it does not expect.
+func TestClaimPgxByItselfCallsOnlyTheMethodsOfPgxTx(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	m := new(mockPgx)
+	require.NoError(t, ClaimPgx(locked(t.Context(), t, "a"), s, m))
+	require.Equal(t, []string{"claim"}, m.sent)
+}
+
+func TestACommitOfPgxThatSucceedsAfterItsCancellationIsUnknown(t *testing.T) {
+	_, s := newFake(t, Postgres, WithCommitTimeout(time.Millisecond))
+	err := TxPgx(locked(t.Context(), t, "a"), s, &mockPgx{lateCommit: true}, func(context.Context, *mockPgx) error { return nil })
+	require.ErrorIs(t, err, ErrCommitUnknown)
 }
 
 func TestTxPgxRefusesAnIsolationLevelThatItCannotSet(t *testing.T) {
@@ -42,7 +70,7 @@ func TestTxPgxRefusesAnIsolationLevelThatItCannotSet(t *testing.T) {
 	m := new(mockPgx)
 	err := TxPgx(locked(t.Context(), t, "a"), s, m, func(context.Context, *mockPgx) error { return nil })
 	require.ErrorContains(t, err, "cannot apply WithIsolation")
-	require.Empty(t, m.sent)
+	require.NotContains(t, m.sent, "BEGIN")
 }
 
 func TestClaimPgxRefusesAnotherDialect(t *testing.T) {

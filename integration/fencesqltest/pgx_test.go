@@ -171,21 +171,57 @@ func TestALockFromInsideATxPgxDoesNotBelongToTheNextOnItsConnection(t *testing.T
 	})
 }
 
+// wrappingPool returns its transactions in a wrapper.
+type wrappingPool struct {
+	*pgxpool.Pool
+	wrap func(pgx.Tx) pgx.Tx
+}
+
+func (db wrappingPool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
+	tx, err := db.Pool.BeginTx(ctx, options)
+	return db.wrap(tx), err
+}
+
 // The race detector finds it if TxPgx looks at a connection that is back in the pool.
 func TestTxPgxLeavesTheConnectionAloneOnceItsFunctionHasReleasedIt(t *testing.T) {
 	on(t, []backend{onNative}, func(t *testing.T, s *site) {
 		s.useOneConnection()
-		var other func() error
-		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
-			defer func() {
-				_ = tx.(pgxTxn).Rollback(ctx)
-				other = background(func() error { return unfenced(ctx, s.db, add(10)) })
-			}()
-			return add(1)(ctx, tx)
+		for _, wrap := range []func(pgx.Tx) pgx.Tx{
+			func(tx pgx.Tx) pgx.Tx { return tx },
+			func(tx pgx.Tx) pgx.Tx { return tracedTx{Tx: tx} },
+		} {
+			var other func() error
+			err := fencesql.TxPgx(s.own(resource), s.store.Store, wrappingPool{s.db.native, wrap}, func(ctx context.Context, tx pgx.Tx) error {
+				defer func() {
+					_ = tx.Rollback(ctx)
+					other = background(func() error { return unfenced(ctx, s.db, add(10)) })
+				}()
+				return add(1)(ctx, pgxTxn{tx})
+			})
+			require.NoError(t, other())
+			require.ErrorContains(t, err, "by its own COMMIT or ROLLBACK")
+		}
+		require.EqualValues(t, 120, s.balance())
+	})
+}
+
+// The wrapper hides that the connection is back in the pool, where another caller makes it busy.
+func TestTxPgxDoesNotDenyTheCommitOfItsFunction(t *testing.T) {
+	type hidden = pgx.Tx
+	on(t, []backend{onNative}, func(t *testing.T, s *site) {
+		s.useOneConnection()
+		db := wrappingPool{s.db.native, func(tx pgx.Tx) pgx.Tx { return struct{ hidden }{tx} }}
+		var others pgx.Rows
+		err := fencesql.TxPgx(s.own(resource), s.store.Store, db, func(ctx context.Context, tx pgx.Tx) (err error) {
+			require.NoError(t, errors.Join(add(1)(ctx, pgxTxn{tx}), tx.Commit(ctx)))
+			other, err := db.Begin(ctx)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = other.Rollback(context.Background()) })
+			others, err = other.Query(ctx, "SELECT 1")
+			return err
 		})
-		require.NoError(t, other())
-		require.ErrorContains(t, err, "by its own COMMIT or ROLLBACK")
-		require.EqualValues(t, 110, s.balance())
+		others.Close()
+		require.ErrorIs(t, err, fencesql.ErrCommitUnknown)
 	})
 }
 
