@@ -25,7 +25,11 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	var background sync.WaitGroup
 	failed := make(chan error, 2)
-	background.Go(func() { failed <- runJobs(ctx, pool) })
+	background.Go(func() {
+		if err := runJobs(ctx, pool); err != nil {
+			failed <- err
+		}
+	})
 	server := &http.Server{Addr: os.Getenv("ADDR"), Handler: routes(pool, &background)}
 	go func() { failed <- server.ListenAndServe() }()
 	select {
