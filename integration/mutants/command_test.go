@@ -7,11 +7,11 @@ const command = "integration/suites/command"
 // Never mutate the code that decides which processes belong to a job: such a mutant would kill
 // other processes of the machine.
 var commandMutants = append([]mutant{
-	{"other process groups of the job get no signal",
-		one("internal/cli/run/job_unix.go", "cmp.Or(err, p.signal(s))", "cmp.Or(err, nil)"),
+	{"other process groups of the job get no KILL",
+		one("internal/cli/run/job_unix.go", "cmp.Or(err, p.signal(unix.SIGKILL))", "cmp.Or(err, p.signal(0))"),
 		check{command, "TestEveryProcessGroupOfTheJobEndsByTheDeadline/run", "outlived its lock"}},
 	{"the watcher ignores the deadline",
-		one("internal/cli/run/watcher_unix.go", "go w.killWhenDue(order.KillAt)", ""),
+		one("internal/cli/run/watcher_unix.go", "go w.killWhenDue(order)", ""),
 		check{command, "TestTheJobOfAStoppedRedlockEndsByTheDeadline/run", "outlived its lock"}},
 	{"a full stderr delays the job's signal",
 		one("internal/cli/run/runner.go", "r.log.Detach()", ""),

@@ -14,7 +14,7 @@ import (
 func adoptOrphans() {}
 
 func findProcess(int) process               { return process{} }
-func (process) descendants() []process      { return nil }
+func (*job) members() []member              { return nil }
 func (process) name() string                { return "" }
 func (process) isStopped() bool             { return false }
 func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }

@@ -21,9 +21,10 @@ const seesChildren = true
 // child is a started command, the leader of a process group of its own, and redlock's side of the
 // connection to its watcher.
 type child struct {
-	job    job
-	events chan childEvent    // the last one says that the job has ended
-	killAt chan time.Duration // the latest time that the watcher has not got yet
+	job      job
+	events   chan childEvent    // the last one says that the job has ended
+	killAt   chan time.Duration // the latest time that the watcher has not got yet
+	searched chan struct{}      // the watcher has not got the sessions of the last search yet
 }
 
 // start starts the command under a watcher, which kills the job at killAt.
@@ -34,9 +35,11 @@ func start(c command, killAt func() time.Time) (*child, error) {
 	}
 	started, err := w.order(c, killAt)
 	if started.PID != 0 {
-		ch := &child{job: job{group: started.PID, root: w.process}, events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1)}
+		ch := &child{job: job{group: started.PID, root: w.process, sessions: new(suSessions)},
+			events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1), searched: make(chan struct{}, 1)}
 		go ch.send(w)
 		go ch.receive(w)
+		go ch.followSessions(w.exited)
 		return ch, nil
 	}
 	w.close()
@@ -62,14 +65,22 @@ func (ch *child) setKillTime(at time.Time) {
 // later.
 func onSharedClock(t time.Time) time.Duration { return clock.Machine() + time.Until(t) }
 
-// send passes the times to kill on, until the watcher has exited.
+// send passes the times to kill and the sessions on, until the watcher has exited. receive notices
+// a broken connection.
 func (ch *child) send(w *watcherProcess) {
+	var at time.Duration
+	var searched <-chan struct{} // nil until there is a time to send with the sessions
 	for {
 		select {
-		case at := <-ch.killAt:
-			_ = w.out.Encode(at) // receive notices a broken connection
+		case at = <-ch.killAt:
+			searched = ch.searched
+		case <-searched:
 		case <-w.exited:
 			return
+		}
+		_ = w.out.Encode(at)
+		if w.isSearchable() {
+			_ = w.out.Encode(ch.job.sessions.list())
 		}
 	}
 }
@@ -77,26 +88,35 @@ func (ch *child) send(w *watcherProcess) {
 // receive passes the watcher's events on, until the job has ended. If the watcher dies first, it
 // kills the job.
 func (ch *child) receive(w *watcherProcess) {
+	last := ch.relay(w)
+	w.close()
+	// The watcher may also have ended just before it would have learned of a session.
+	if last.Unwatched || len(ch.job.sessions.list()) > 0 {
+		rest := &job{group: ch.job.group, root: findProcess(os.Getpid()), rootHasOthers: w.hasSiblings, sessions: ch.job.sessions}
+		rest.groupEnded.Store(!ch.job.hasGroup())
+		for !rest.reap() {
+			_ = rest.kill()
+			time.Sleep(jobInterval)
+		}
+	}
+	ch.events <- last
+}
+
+// relay passes the watcher's events on, except for the last, which it returns.
+func (ch *child) relay(w *watcherProcess) childEvent {
 	for {
 		var ev childEvent
 		if w.in.Decode(&ev) != nil {
-			break
+			ev = childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
+		}
+		if ev.Stage != commandRuns {
+			ch.settleSessions(ev.Status)
 		}
 		if ev.Stage == jobEnded {
-			w.close()
-			ch.events <- ev
-			return
+			return ev
 		}
 		ch.events <- ev
 	}
-	w.close()
-	rest := &job{group: ch.job.group, root: w.heir}
-	rest.groupEnded.Store(!ch.job.hasGroup())
-	for !rest.reap() {
-		_ = rest.signal(unix.SIGKILL)
-		time.Sleep(jobInterval)
-	}
-	ch.events <- childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
 }
 
 // signal sends a signal to the command's group only, as a terminal does. A program that makes a
@@ -113,7 +133,7 @@ func (ch *child) terminateCommand() error         { return ch.signalCommand(unix
 // terminate, wake and kill reach the whole job.
 func (ch *child) terminate() error { return ch.job.signal(unix.SIGTERM) }
 func (ch *child) wake() error      { return ch.job.signal(unix.SIGCONT) }
-func (ch *child) kill() error      { return ch.job.signal(unix.SIGKILL) }
+func (ch *child) kill() error      { return ch.job.kill() }
 
 // terminateOthers reaches the processes outside the command's group.
 func (ch *child) terminateOthers() error { return ch.job.signalOthers(unix.SIGTERM) }
@@ -122,7 +142,7 @@ func (ch *child) pid() int { return ch.job.group }
 
 // findStopped returns a process of the job that a signal has stopped; 0 if none is known.
 func (ch *child) findStopped() (pid int) {
-	for _, p := range ch.job.root.descendants() {
+	for _, p := range ch.job.members() {
 		if p.isStopped() {
 			return p.pid
 		}
@@ -132,7 +152,7 @@ func (ch *child) findStopped() (pid int) {
 
 // processNames returns the name and PID of each process of the job that is known.
 func (ch *child) processNames() (names []string) {
-	for _, p := range ch.job.root.descendants() {
+	for _, p := range ch.job.members() {
 		if name := p.name(); name != "" {
 			names = append(names, fmt.Sprintf("%q (%d)", name, p.pid))
 		}
@@ -146,13 +166,13 @@ func (ch *child) checkGroup() { ch.job.hasGroup() }
 // watcherProcess is a started watcher.
 type watcherProcess struct {
 	process
-	// heir adopts the job if the watcher dies. It is redlock, unless that has other descendants,
-	// which it could not tell from the job's.
-	heir   process
-	conn   *os.File
-	in     *gob.Decoder
-	out    *gob.Encoder
-	exited chan struct{}
+	// hasSiblings says that redlock has other descendants. If the watcher dies, redlock adopts the
+	// job, and cannot tell them from the job's.
+	hasSiblings bool
+	conn        *os.File
+	in          *gob.Decoder
+	out         *gob.Encoder
+	exited      chan struct{}
 }
 
 func startWatcher(env []string) (*watcherProcess, error) {
@@ -172,9 +192,8 @@ func startWatcher(env []string) (*watcherProcess, error) {
 	conn := os.NewFile(uintptr(ends[0]), watcherName)
 	w := &watcherProcess{conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn), exited: make(chan struct{})}
 	adoptOrphans()
-	if self := findProcess(os.Getpid()); len(self.descendants()) == 0 {
-		w.heir = self
-	}
+	inherited := job{root: findProcess(os.Getpid()), sessions: new(suSessions)}
+	w.hasSiblings = len(inherited.members()) > 0
 	p, err := os.StartProcess(path, []string{watcherName, watcherName, strconv.Itoa(ends[1])},
 		&os.ProcAttr{Env: env, Files: stdio(), Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
@@ -199,7 +218,7 @@ func (w *watcherProcess) order(c command, killAt func() time.Time) (started star
 	if err = w.in.Decode(&ready); err != nil {
 		return started, err
 	}
-	if err = w.out.Encode(watchOrder{Path: c.path, Args: c.args, KillAt: onSharedClock(killAt())}); err == nil {
+	if err = w.out.Encode(watchOrder{Path: c.path, Args: c.args, KillAt: onSharedClock(killAt()), Sessions: w.isSearchable()}); err == nil {
 		err = w.in.Decode(&started)
 	}
 	return started, err

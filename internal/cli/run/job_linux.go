@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,13 +22,49 @@ func findProcess(pid int) process {
 	return stat.process
 }
 
-// descendants returns p's descendants in our session. Of the zombies it returns only p's own
-// children: a parent that has left the session may never collect its own.
-func (p process) descendants() (found []process) {
-	if p == (process{}) {
+// members returns root's descendants in our session and in the sessions of su, which it notes. Of
+// the zombies it returns only root's own children: a parent that has left the job may never collect
+// its own.
+func (j *job) members() (found []member) {
+	if !j.root.isSearchable() {
 		return nil
 	}
+	began := time.Now()
+	all := processesBySession()
 	ours, _ := unix.Getsid(0)
+	sessions := j.sessions.list()
+	if !j.rootHasOthers {
+		sessions = append(sessions, session{ID: ours})
+	}
+	var open, inhabited []session
+	for i := 0; i < len(sessions); i++ { // the list grows
+		s := sessions[i]
+		for _, pid := range all[s.ID] {
+			stat, ok := readStat(pid)
+			if !ok || stat.session != s.ID || stat.zombie && stat.parent != j.root.pid || !j.root.isAncestorOf(stat) {
+				continue
+			}
+			m := member{process: stat.process}
+			if s.ID != ours {
+				parent, _ := readStat(stat.parent)
+				m.hearsFromSu, inhabited = s.BySudo || parent.isSu(), append(inhabited, s)
+			}
+			found = append(found, m)
+			for _, opened := range stat.openedSessions(all) {
+				open = append(open, opened)
+				if !slices.Contains(sessions, opened) {
+					sessions = append(sessions, opened)
+				}
+			}
+		}
+	}
+	j.sessions.note(began, open, inhabited)
+	return found
+}
+
+// processesBySession returns the PIDs of the machine.
+func processesBySession() map[int][]int {
+	all := map[int][]int{}
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
@@ -34,14 +72,26 @@ func (p process) descendants() (found []process) {
 			continue
 		}
 		// Getsid is far cheaper than a file in /proc, and never blocks.
-		if session, err := unix.Getsid(pid); err == nil && session != ours {
-			continue
-		}
-		if stat, ok := readStat(pid); ok && stat.session == ours && (!stat.zombie || stat.parent == p.pid) && p.isAncestorOf(stat) {
-			found = append(found, stat.process)
+		if session, err := unix.Getsid(pid); err == nil {
+			all[session] = append(all[session], pid)
+		} else if stat, ok := readStat(pid); ok {
+			all[stat.session] = append(all[stat.session], pid)
 		}
 	}
-	return found
+	return all
+}
+
+// openedSessions returns the sessions whose leader is a child of p, if p is a su.
+func (p procStat) openedSessions(all map[int][]int) (opened []session) {
+	if !p.isSu() {
+		return nil
+	}
+	for id := range all {
+		if leader, ok := readStat(id); ok && leader.parent == p.pid {
+			opened = append(opened, session{ID: id, BySudo: p.program == "sudo"})
+		}
+	}
+	return opened
 }
 
 func (p process) isAncestorOf(descendant procStat) bool {
@@ -88,8 +138,8 @@ func (p process) isStopped() bool {
 
 // name returns "" if the process has ended. It leaves out the arguments, which may have passwords.
 func (p process) name() string {
-	name, _ := os.ReadFile("/proc/" + strconv.Itoa(p.pid) + "/comm")
-	return strings.TrimSuffix(string(name), "\n")
+	now, _ := readStat(p.pid)
+	return now.program
 }
 
 // procStat is a part of /proc/PID/stat.
@@ -98,18 +148,26 @@ type procStat struct {
 	parent, session int
 	zombie          bool // all its threads have exited
 	stopped         bool // by a signal
+	program         string
+}
+
+// isSu returns whether a process may have opened a session for a command, and waits for the command.
+func (p procStat) isSu() bool {
+	return p.program == "su" || p.program == "runuser" || p.program == "sudo"
 }
 
 func readStat(pid int) (procStat, bool) {
 	// The fields are counted from behind the name, which may have any character.
 	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	nameEnd := bytes.LastIndexByte(text, ')')
+	fields := strings.Fields(string(text[nameEnd+1:]))
 	// A process without threads is being collected.
 	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
 		return procStat{}, false
 	}
 	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}
+	stat.program = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
 	stat.parent, _ = strconv.Atoi(fields[ppid])
 	stat.session, _ = strconv.Atoi(fields[session])
 	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)

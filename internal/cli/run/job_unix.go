@@ -5,6 +5,7 @@ package run
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,11 +13,14 @@ import (
 )
 
 // job is a command and the processes that it has started: its process group, and on Linux every
-// descendant of root in our session.
+// descendant of root in our session or in a session of su.
 type job struct {
 	group int // the command's PID
-	// root adopts the job's orphans, and has no other children; zero: only the group is known.
+	// root adopts the job's orphans; zero: only the group is known.
 	root process
+	// rootHasOthers says that root's descendants in our session may be no part of the job.
+	rootHasOthers bool
+	sessions      *suSessions
 
 	groupEnded atomic.Bool // its number may be another group's by now
 }
@@ -27,6 +31,45 @@ type process struct {
 	started uint64 // in clock ticks since boot
 }
 
+// isSearchable returns whether p's descendants can be found.
+func (p process) isSearchable() bool { return p != process{} }
+
+// member is a process of a job.
+type member struct {
+	process
+	// hearsFromSu says that a TERM of ours could be its second. su passes TERM on to its child, and
+	// some versions of sudo to the child's whole group.
+	hearsFromSu bool
+}
+
+// maxFreezes bounds the searches before KILL: a process that we may not signal can go on forking.
+const maxFreezes = 3
+
+// kill ends the job. It stops the processes first, so that no su dies before its session is known,
+// and none opens a session during the search.
+func (j *job) kill() error {
+	j.sessions.keep()
+	if j.root.isSearchable() {
+		_ = j.signalGroup(unix.SIGSTOP)
+	}
+	others := map[process]bool{}
+	for range maxFreezes {
+		known := len(others)
+		for _, m := range j.others() {
+			others[m.process] = true
+			_ = m.signal(unix.SIGSTOP)
+		}
+		if len(others) == known {
+			break
+		}
+	}
+	err := j.signalGroup(unix.SIGKILL)
+	for p := range others {
+		err = cmp.Or(err, p.signal(unix.SIGKILL))
+	}
+	return err
+}
+
 // signal sends a signal to each process once. The group comes first, because that takes no search.
 func (j *job) signal(s unix.Signal) error {
 	err := j.signalGroup(s)
@@ -35,12 +78,20 @@ func (j *job) signal(s unix.Signal) error {
 
 // signalOthers sends a signal to the processes outside the command's group.
 func (j *job) signalOthers(s unix.Signal) (err error) {
-	for _, p := range j.root.descendants() {
-		if group, _ := unix.Getpgid(p.pid); group != j.group || j.groupEnded.Load() {
-			err = cmp.Or(err, p.signal(s))
+	for _, m := range j.others() {
+		if s != unix.SIGTERM || !m.hearsFromSu {
+			err = cmp.Or(err, m.signal(s))
 		}
 	}
 	return err
+}
+
+// others returns the processes outside the command's group.
+func (j *job) others() []member {
+	return slices.DeleteFunc(j.members(), func(m member) bool {
+		group, _ := unix.Getpgid(m.pid)
+		return group == j.group && !j.groupEnded.Load()
+	})
 }
 
 // signalGroup sends a signal to the command's process group. It is no error if the group has ended.
@@ -89,7 +140,7 @@ func (j *job) reap() (ended bool) {
 	for {
 		pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)
 		if pid <= 0 && !errors.Is(err, unix.EINTR) {
-			return !j.hasGroup() && (errors.Is(err, unix.ECHILD) || len(j.root.descendants()) == 0)
+			return !j.hasGroup() && (errors.Is(err, unix.ECHILD) || len(j.members()) == 0)
 		}
 	}
 }

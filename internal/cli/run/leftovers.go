@@ -55,6 +55,7 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 // terminateLeftovers ends the wait for them.
 func (s *supervisor) terminateLeftovers(why string) {
 	s.leftovers.killAt = time.Now().Add(s.grace)
+	s.child.keepSessions()
 	what := "TERM"
 	switch s.termed {
 	case reachJob:

@@ -63,6 +63,9 @@ const (
 func (s *supervisor) watch() {
 	s.term.attach(s.child)
 	defer s.term.takeBack(s.child)
+	if s.waitChildren {
+		s.child.keepSessions()
+	}
 	ending, lost := s.lock.Context().Done(), s.lock.Lost()
 	timer := time.NewTimer(deadlineInterval)
 	defer timer.Stop()
@@ -211,6 +214,7 @@ func (s *supervisor) terminate(left time.Duration) {
 		return
 	}
 	s.endedByUs = true
+	s.child.keepSessions()
 	untilKill := (left - s.grace/3).Round(time.Millisecond)
 	if s.termed != reachNone {
 		s.log.Printf("KILL in %v to the command, which has had TERM: %s", untilKill, s.reason(s.lock))
@@ -329,7 +333,7 @@ func (s *supervisor) handleStop(by os.Signal) {
 	}
 	if proceed {
 		_ = s.child.resume()
-	} else if !suspend {
+	} else if !suspend && s.killedAt.IsZero() { // our own KILL begins with a stop
 		s.stalls.noteStop(s.child.pid())
 	}
 }
@@ -345,6 +349,7 @@ func (s *supervisor) forward(sig os.Signal) {
 	}
 	if s.isStop(sig) || s.awaitsLeftovers() && s.stopsLeftovers(sig) {
 		s.stopSignal = sig
+		s.child.keepSessions()
 		if s.awaitsLeftovers() {
 			return // enforce sends them TERM, which must not come twice
 		}

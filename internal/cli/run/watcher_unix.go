@@ -32,6 +32,9 @@ type watchOrder struct {
 	Path   string
 	Args   []string
 	KillAt time.Duration // by clock.Machine
+	// Sessions says that a list of suSessions follows each later time. After an upgrade in place, a
+	// redlock that sends none may start this watcher.
+	Sessions bool
 }
 
 // startReport is the watcher's answer.
@@ -50,7 +53,7 @@ func init() {
 	if fd, err := strconv.Atoi(os.Args[2]); err == nil {
 		unix.CloseOnExec(fd)
 		conn := os.NewFile(uintptr(fd), "redlock")
-		w := &watcher{in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
+		w := &watcher{in: gob.NewDecoder(conn), out: gob.NewEncoder(conn), job: job{sessions: new(suSessions)}}
 		os.Exit(w.run())
 	}
 }
@@ -79,12 +82,14 @@ func (w *watcher) run() int {
 		return cli.ExitOK
 	}
 	w.job.group, w.job.root = started.PID, findProcess(os.Getpid())
-	go w.killWhenDue(order.KillAt)
+	go w.killWhenDue(order)
 
 	// 2. Report its stops and its exit.
 	ws, err := waitFor(started.PID)
 	for ; err == nil && cli.StoppedBy(ws) != 0; ws, err = waitFor(started.PID) {
-		_ = w.out.Encode(childEvent{Stopped: cli.StoppedBy(ws)})
+		if !w.overdue.Load() { // or the stop is a part of job.kill
+			_ = w.out.Encode(childEvent{Stopped: cli.StoppedBy(ws)})
+		}
 	}
 	if err != nil {
 		return cli.ExitFailed
@@ -139,15 +144,10 @@ func (w *watcher) awaitLeftovers() {
 
 // killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at
 // once, because nobody would notice an early loss of the lock.
-func (w *watcher) killWhenDue(at time.Duration) {
+func (w *watcher) killWhenDue(order watchOrder) {
 	times := make(chan time.Duration)
-	go func() {
-		defer close(times)
-		for next := at; w.in.Decode(&next) == nil; {
-			times <- next
-		}
-	}()
-	for due, connected := at, true; connected && clock.Machine() < due; {
+	go w.listen(order, times)
+	for due, connected := order.KillAt, true; connected && clock.Machine() < due; {
 		select {
 		case due, connected = <-times:
 		case <-time.After(min(due-clock.Machine(), deadlineInterval)):
@@ -156,7 +156,19 @@ func (w *watcher) killWhenDue(at time.Duration) {
 	w.overdue.Store(true)
 	// Repeat, because a process may have forked during the search.
 	for pause := time.Millisecond; ; pause = min(2*pause, killInterval) {
-		_ = w.job.signal(unix.SIGKILL)
+		_ = w.job.kill()
 		time.Sleep(pause)
+	}
+}
+
+// listen reads redlock's later messages, and closes times once redlock has ended.
+func (w *watcher) listen(order watchOrder, times chan<- time.Duration) {
+	defer close(times)
+	for next := order.KillAt; w.in.Decode(&next) == nil; {
+		times <- next
+		var sessions []session
+		if order.Sessions && w.in.Decode(&sessions) == nil {
+			w.job.sessions.adopt(sessions)
+		}
 	}
 }

@@ -1,0 +1,197 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// wrapper is a program that stands between redlock and a script.
+type wrapper struct {
+	line     string // the script's path follows
+	root     bool   // only root may use it
+	terminal bool   // redlock runs in a terminal
+}
+
+var su = wrapper{line: "su nobody -s /bin/sh -c", root: true}
+
+var wrappers = map[string]wrapper{
+	"su -c":      su,
+	"su -":       {line: "su - nobody -s /bin/sh -c", root: true},
+	"runuser -c": {line: "runuser nobody -s /bin/sh -c", root: true},
+	"runuser -u": {line: "runuser -u nobody --", root: true},
+	"sudo":       {line: "sudo -u nobody", root: true},
+	// With use_pty, its default, sudo opens a session on a terminal of its own.
+	"sudo in a terminal": {line: "sudo -u nobody", root: true, terminal: true},
+	"su in sudo":         {line: "sudo " + su.line, root: true, terminal: true},
+	"su in timeout":      {line: "timeout 60 " + su.line, root: true},
+	"setpriv":            {line: "setpriv --reuid nobody --regid 65534 --init-groups", root: true},
+	"timeout":            {line: "timeout 60"},
+	"nohup":              {line: "nohup"},
+	"xargs":              {line: "xargs"},
+}
+
+// wrappedJob is a started redlock whose script runs under a wrapper.
+type wrappedJob struct {
+	*clitest.Process
+	*probes
+	nodes   *redlocktest.Nodes
+	console *clitest.Console // nil without a terminal
+}
+
+// launch runs a script, in which $P starts a probe, under the lock of k. The script does not depend
+// on its user or its environment, which the wrapper may change.
+func (w wrapper) launch(t *testing.T, flags, script string) wrappedJob {
+	words := strings.Fields(w.line)
+	if _, err := exec.LookPath(words[0]); err != nil || w.root && os.Geteuid() != 0 {
+		t.Skipf("%s is missing, or needs root", words[0])
+	}
+	j := wrappedJob{probes: startProbes(t), nodes: redlocktest.Start(t, 3)}
+	dir := filepath.Dir(j.path)
+	require.NoError(t, os.Chmod(dir, 0o755))
+	require.NoError(t, os.Chmod(j.path, 0o666))
+	// A file that this process had written could still be open in one of its forks, and not start.
+	install := exec.Command("sh", "-c", `{ ln "$0" "$1/probe" || cp "$0" "$1/probe"; } && cat >"$1/job" && chmod 755 "$1/probe" "$1/job"`, os.Args[0], dir)
+	install.Stdin = strings.NewReader(fmt.Sprintf("#!/bin/sh\nexport %s=%s P='%s/probe %s probe' GORACE=atexit_sleep_ms=0\n%s\n",
+		envProbe, j.path, dir, asChild, script))
+	require.NoError(t, install.Run())
+
+	var setup clitest.Setup = func(c *exec.Cmd) { // as under cron
+		c.Stdout, c.Stderr, c.SysProcAttr = nil, nil, &syscall.SysProcAttr{Setsid: true}
+	}
+	if w.terminal {
+		j.console, setup = clitest.OnConsole(t)
+	}
+	j.Process = clitest.Launch(t, j.nodes, strings.Fields("run k "+flags+" -- "+w.line+" "+dir+"/job"), setup)
+	return j
+}
+
+// requireGoneForNextOwner waits for the lock, and fails if the process could still write then.
+func (j wrappedJob) requireGoneForNextOwner(w *probe) {
+	ctx, cancel := context.WithTimeout(j.t.Context(), clitest.Patience)
+	defer cancel()
+	_, err := rivalPool(j.t, j.nodes).Lock(ctx, "k")
+	require.NoError(j.t, err)
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", w.pid))
+	require.True(j.t, err != nil || strings.Contains(string(stat), ") Z "), "%s works on under the next owner", w.role)
+}
+
+// workAndDaemon is a script whose shell dies of TERM, while its work ignores every signal.
+const workAndDaemon = "setsid $P daemon & $P work stubborn; exit"
+
+func TestUnderEveryWrapperTheJobEndsWithItsLockAndADaemonLivesOn(t *testing.T) {
+	t.Parallel()
+	endings := map[string]struct {
+		flags string
+		end   func(wrappedJob)
+	}{
+		"max-hold": {"--max-hold 9s --grace 3s", func(wrappedJob) {}},
+		"loss":     {withShortTTL, func(j wrappedJob) { clitest.SetAll(j.nodes, "lock:k", "a rival", shortTTL) }},
+		"TERM":     {"--grace 1s", func(j wrappedJob) { j.Signal(syscall.SIGTERM) }},
+		"KILL":     {withShortTTL, func(j wrappedJob) { j.Signal(syscall.SIGKILL) }},
+	}
+	for name, w := range wrappers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var cases sync.WaitGroup // they only wait, so they share one of the parallel tests' slots
+			defer cases.Wait()
+			for name, ending := range endings {
+				cases.Go(func() {
+					t.Run(name, func(t *testing.T) {
+						j := w.launch(t, ending.flags, workAndDaemon)
+						work, daemon := j.pair("work")
+						ending.end(j)
+						j.requireGoneForNextOwner(work)
+						requireSpared(t, daemon)
+					})
+				})
+			}
+		})
+	}
+}
+
+// su passes TERM on to its command, but not to that command's children.
+func TestUnderSuEachProcessGetsOneTerm(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"su -c", "sudo in a terminal"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := wrappers[name].launch(t, withShortTTL, "exec $P command stubborn worker")
+			all := j.byRole(2)
+			deadline := revokeKey(t, j.nodes)
+			for role, w := range all {
+				requireEndedBy(t, deadline, w)
+				terms := 0
+				for said := range w.said { // the end of sudo's terminal may add a HUP
+					terms += strings.Count(said, "terminated")
+				}
+				require.Equal(t, 1, terms, "TERMs to %s", role)
+			}
+		})
+	}
+}
+
+// In these cases su dies without a signal from redlock, which has to have seen its session before.
+func TestWorkUnderASuThatOthersEndStaysInTheJob(t *testing.T) {
+	t.Parallel()
+	commandOf := func(j wrappedJob, work *probe) *probe {
+		for parentOf(j.t, &probe{pid: parentOf(j.t, work)}) != j.Cmd.Process.Pid {
+			work = &probe{pid: parentOf(j.t, work)}
+		}
+		return work
+	}
+	for name, c := range map[string]struct {
+		wrapper
+		end func(j wrappedJob, command *probe)
+	}{
+		"Ctrl-C": {wrapper{line: su.line, root: true, terminal: true}, func(j wrappedJob, _ *probe) { j.console.Types("\x03") }},
+		"timeout expires": {wrappers["su in timeout"], func(j wrappedJob, command *probe) {
+			require.NoError(j.t, syscall.Kill(command.pid, syscall.SIGALRM))
+		}},
+		"the watcher dies": {su, func(j wrappedJob, command *probe) {
+			require.NoError(j.t, syscall.Kill(parentOf(j.t, command), syscall.SIGKILL))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := c.launch(t, "--grace 1s", outlastASearch+workAndDaemon)
+			work, daemon := j.pair("work")
+			c.end(j, commandOf(j, work))
+			j.requireGoneForNextOwner(work)
+			requireSpared(t, daemon)
+		})
+	}
+}
+
+// outlastASearch begins a script whose session redlock finds by its periodic search.
+const outlastASearch = "sleep 3; "
+
+// Deploy scripts start servers in this way.
+func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
+	t.Parallel()
+	j := su.launch(t, "--grace 100ms", outlastASearch+"nohup $P server & exit 3")
+	server := j.next()
+	j.RequireExit(3)
+	requireSpared(t, server)
+}
+
+func TestWaitChildrenWaitsForWhatSuLeaves(t *testing.T) {
+	t.Parallel()
+	j := su.launch(t, "--wait-children", outlastASearch+"$P task &")
+	task := j.next()
+	require.Never(t, func() bool { return len(j.Ended) > 0 }, 3*time.Second, 50*time.Millisecond, "redlock has not waited")
+	requireSpared(t, task)
+	task.exit(0)
+	j.RequireExit(0)
+}

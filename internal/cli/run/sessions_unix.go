@@ -1,0 +1,148 @@
+//go:build linux || darwin || freebsd || netbsd || openbsd || dragonfly
+
+package run
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// sessionInterval is how often redlock searches for sessions, in case something else ends their su.
+// After TERM or Ctrl-C, su stays for two seconds.
+const sessionInterval = time.Second
+
+// session is a session with processes of a job.
+type session struct {
+	ID     int
+	BySudo bool // sudo has opened it
+}
+
+// suSessions are the sessions that a job's su, runuser or sudo has opened for its command. All
+// three are called su here. Only a living su tells its session from a daemon's, so a search has to
+// note the session before su ends.
+//
+// A session leaves the job soon after its su has ended, because scripts start servers with
+// su -c 'nohup server &'. After keep, a session stays for as long as it has processes.
+type suSessions struct {
+	mu    sync.Mutex            // guards the fields below
+	seen  map[session]time.Time // the start of the last search that has noted each
+	since time.Time             // earlier searches no longer count
+	kept  bool
+}
+
+func (s *suSessions) list() []session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.seen))
+}
+
+// note records a search, with the sessions that had a su and the sessions that had any process.
+func (s *suSessions) note(began time.Time, open, inhabited []session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.kept {
+		open = slices.Concat(open, inhabited)
+	}
+	if s.seen == nil {
+		s.seen = map[session]time.Time{}
+	}
+	for _, found := range open {
+		if !began.Before(s.since) && began.After(s.seen[found]) {
+			s.seen[found] = began
+		}
+	}
+}
+
+// forgetBefore drops the sessions that no search has noted since t.
+func (s *suSessions) forgetBefore(t time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t.After(s.since) {
+		s.since = t
+	}
+	maps.DeleteFunc(s.seen, func(_ session, seen time.Time) bool { return seen.Before(t) })
+}
+
+// adopt gives the watcher the sessions that redlock knows, in place of its own.
+func (s *suSessions) adopt(known []session) {
+	now := time.Now()
+	s.note(now, known, nil)
+	if !s.isKept() {
+		s.forgetBefore(now)
+	}
+}
+
+func (s *suSessions) keep() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.kept = true
+}
+
+func (s *suSessions) isKept() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.kept
+}
+
+// keepSessions has the work under su stay in the job when su ends. Call it before a signal that
+// may end su.
+func (ch *child) keepSessions() {
+	ch.job.sessions.keep()
+	ch.job.members()
+	ch.shareSessions()
+}
+
+// followSessions searches the job periodically, until done is closed. A session outlasts one search
+// without its su, so that settleSessions can still keep it.
+func (ch *child) followSessions(done <-chan struct{}) {
+	tick := time.NewTicker(sessionInterval)
+	defer tick.Stop()
+	var previous time.Time
+	for {
+		select {
+		case now := <-tick.C:
+			ch.refreshSessions(previous)
+			previous = now
+		case <-done:
+			return
+		}
+	}
+}
+
+// settleSessions decides, once the command has exited, whether a su that has just ended has left
+// work or daemons.
+func (ch *child) settleSessions(exit status) {
+	switch sessions := ch.job.sessions; {
+	case exit.wasCutShort():
+		sessions.keep()
+	case !sessions.isKept() && len(sessions.list()) > 0:
+		ch.refreshSessions(time.Now())
+	}
+}
+
+// refreshSessions searches the job, and drops the sessions that were last noted before since.
+func (ch *child) refreshSessions(since time.Time) {
+	ch.job.members()
+	ch.job.sessions.forgetBefore(since)
+	ch.shareSessions()
+}
+
+// shareSessions has the sessions sent to the watcher. It never blocks.
+func (ch *child) shareSessions() {
+	select {
+	case ch.searched <- struct{}{}:
+	default:
+	}
+}
+
+// wasCutShort returns whether a signal has ended the command, or a shell or timeout reports that of
+// its child.
+func (s status) wasCutShort() bool {
+	const timedOut, lastSignal = 124, 64
+	code := s.exitCode()
+	return code == timedOut || code > cli.ExitSignal && code <= cli.ExitSignal+lastSignal
+}
