@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -43,6 +44,20 @@ func TestAfterAStopSignalEachProcessGetsOneTerm(t *testing.T) {
 			r.RequireExit(3, "told to stop")
 			requireFree(t, ns, "lock:k")
 		}
+	})
+}
+
+// timeout signals its child, and then its own process group.
+func TestATermThatComesTwiceAtOnceIsForwardedOnce(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		_, ws, r := launchProbed(t, 3, shellJob(verb+" k", "exec $P job stubborn"))
+		w := ws.next()
+		r.Signal(syscall.SIGTERM)
+		require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
+		r.Signal(syscall.SIGTERM)
+		require.Never(timing.Sensitive(t), func() bool { return len(w.said) > 0 }, time.Second, 10*time.Millisecond, "TERM came twice")
+		r.Signal(syscall.SIGTERM)
+		require.Equal(t, "terminated", clitest.Await(t, "a TERM after a second", w.said))
 	})
 }
 

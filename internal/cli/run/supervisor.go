@@ -21,6 +21,9 @@ const (
 	killInterval = 50 * time.Millisecond
 	// killTimeout is how long to wait after a loss for processes that KILL does not end.
 	killTimeout = 10 * time.Second
+	// echoWindow is how long a repeated stop signal counts as the same request. timeout signals its
+	// child and then its group, and many programs skip their clean-up after a second TERM.
+	echoWindow = 200 * time.Millisecond
 )
 
 // supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or
@@ -42,6 +45,7 @@ type supervisor struct {
 	leftovers  leftovers
 	status     status
 	stopSignal os.Signal // that has told the job to stop; nil if none has
+	stoppedAt  time.Time // when stopSignal came
 	endedByUs  bool      // we ended it, because its lock had expired or was about to
 	termed     reach     // how much of the job has had TERM, our own or a forwarded one
 	lostAt     time.Time // when we learned of a loss that leaves a grace
@@ -344,12 +348,15 @@ func (s *supervisor) forward(sig os.Signal) {
 	if isContinue(sig) && s.lock.Err() != nil {
 		return // the command must not run without its lock
 	}
+	if sig == s.stopSignal && time.Since(s.stoppedAt) < echoWindow {
+		return
+	}
 	if sig == syscall.SIGTERM {
 		s.stalls.noteTerm()
 	}
 	if s.isStop(sig) || s.awaitsLeftovers() && s.stopsLeftovers(sig) {
-		s.stopSignal = sig
 		s.child.keepSessions()
+		s.stopSignal, s.stoppedAt = sig, time.Now()
 		if s.awaitsLeftovers() {
 			return // enforce sends them TERM, which must not come twice
 		}
