@@ -52,3 +52,22 @@ func TestRunAdvisesMoreNodesOnATerminal(t *testing.T) {
 	c.Shows("warning: a pool of one node")
 	r.RequireExit(0)
 }
+
+// The pager is in redlock's process group, and uses the terminal while the command has it.
+func TestAPagerSharesTheTerminalWithTheCommand(t *testing.T) {
+	for name, first := range map[string]string{"it reads": ":", "it sets modes": "stty -echo </dev/tty"} {
+		t.Run(name, func(t *testing.T) {
+			c, console := clitest.OnConsole(t)
+			pager := `read line; ` + first + `; read key </dev/tty; echo "pager got $key"; cat`
+			_, ws, r := launchProbed(t, 3, shellJob("run k", `read x; echo; $P job; read x; echo "job got $x"`),
+				clitest.InShell(`set -m; "$0" "$@" | sh -c '`+pager+`'; echo "ended with $?"`), console)
+			c.Types("first\nsecond\n")
+			c.Shows("pager got second")
+			ws.next().exit(0)
+			c.Types("third\n")
+			c.Shows("job got third")
+			c.Shows("ended with 0")
+			r.RequireExit(0)
+		})
+	}
+}

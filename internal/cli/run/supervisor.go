@@ -65,8 +65,8 @@ const (
 // watch returns once the whole job has ended. After a loss, it also returns if KILL does not end
 // the job.
 func (s *supervisor) watch() {
-	s.term.attach(s.child)
-	defer s.term.takeBack(s.child)
+	detach := s.term.attach(s.child)
+	defer detach()
 	if s.waitChildren {
 		s.child.keepSessions()
 	}

@@ -72,7 +72,7 @@ type terminal struct{}
 
 func openTerminal() *terminal { return nil }
 
-func (t *terminal) attach(*child)                                    {}
+func (t *terminal) attach(*child) (detach func())                    { return func() {} }
 func (t *terminal) give(*child) bool                                 { return false }
 func (t *terminal) takeBack(*child)                                  {}
 func (t *terminal) onStop(*child, os.Signal) (suspend, proceed bool) { return false, false }

@@ -5,6 +5,7 @@ package run
 import (
 	"os"
 	"os/signal"
+	"sync"
 
 	"github.com/redlock/redlock/internal/cli"
 	"golang.org/x/sys/unix"
@@ -16,6 +17,9 @@ type terminal struct {
 	tty      *os.File
 	ownGroup int // redlock's process group
 	stdin    bool
+
+	mu    sync.Mutex     // guards pager, and whether TTOU is ignored
+	pager chan os.Signal // gets TTIN and TTOU during servePager
 }
 
 // openTerminal returns nil if there is none.
@@ -28,31 +32,45 @@ func openTerminal() *terminal {
 }
 
 // attach gives the terminal to a command that was just started, if the command's input is the
-// terminal.
-func (t *terminal) attach(ch *child) {
+// terminal. detach takes it back.
+func (t *terminal) attach(ch *child) (detach func()) {
 	if t == nil {
-		return
+		return func() {}
 	}
 	// redlock may be in the background now. Ignore SIGTTOU, so that it can still write to the
 	// terminal and take it back. Do this after the start, because the command would inherit it.
 	signal.Ignore(unix.SIGTTOU)
+	detach = func() { t.takeBack(ch) }
+	if feedsPipe() {
+		detach = t.servePager(ch)
+	}
 	if t.stdin && t.give(ch) {
 		// If the command has read from the terminal before this, the system has stopped it.
 		_ = ch.resume()
 	}
+	return detach
 }
 
 // give puts the command's group into the foreground if redlock's group is there. It returns whether
 // the command's group is there now.
 func (t *terminal) give(ch *child) bool {
-	return t != nil && t.transfer(t.ownGroup, ch.job.group)
+	if t == nil {
+		return false
+	}
+	t.catchPagersTTOU()
+	return t.transfer(t.ownGroup, ch.job.group)
 }
 
-// takeBack puts redlock's group into the foreground again.
-func (t *terminal) takeBack(ch *child) {
-	if t != nil {
-		t.transfer(ch.job.group, t.ownGroup)
+// takeBack puts redlock's group into the foreground again. It returns whether the group is there
+// now.
+func (t *terminal) takeBack(ch *child) bool {
+	if t == nil {
+		return false
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	signal.Ignore(unix.SIGTTOU) // or the system refuses the transfer
+	return t.transfer(ch.job.group, t.ownGroup)
 }
 
 // transfer puts group to into the foreground if group from is there. It returns whether group to is
