@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// seesChildren says that a job includes the processes that its command starts.
+// seesChildren says that a job lasts until the processes that its command starts have ended.
 const seesChildren = true
 
 // child is a started command, the leader of a process group of its own, and redlock's side of the

@@ -114,7 +114,7 @@ func (f *flags) check() error {
 	}
 	switch {
 	case f.waitChildren && !seesChildren:
-		return cli.Usagef("--wait-children does not work on %s, where redlock sees only the command itself: "+
+		return cli.Usagef("--wait-children does not work on %s, where redlock cannot tell children from daemons: "+
 			"let the command wait for its children", runtime.GOOS)
 	case f.nonblock && f.waitGiven:
 		return cli.Usagef("-n tries once, and -w waits: give one of them")

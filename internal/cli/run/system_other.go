@@ -13,11 +13,10 @@ import (
 
 const seesChildren = false
 
-// child is a started command. This system has no process groups, so redlock cannot end what the
-// command started. It has no TERM either: terminate and kill do the same.
+// child is a started command. This system has no TERM: terminate and kill do the same.
 type child struct {
-	process *os.Process
-	events  chan childEvent // the last one says that the command has exited
+	tree   *tree
+	events chan childEvent // the only one says that the job has ended
 }
 
 // start starts the command.
@@ -25,40 +24,45 @@ func start(c command, killAt func() time.Time) (*child, error) {
 	if time.Until(killAt()) <= 0 {
 		return nil, errStartedLate
 	}
-	p, err := os.StartProcess(c.path, c.args, &os.ProcAttr{Env: c.env, Files: stdio()})
+	t, err := startTree(c)
 	if err != nil {
 		return nil, startError(c.args[0], err)
 	}
-	ch := &child{process: p, events: make(chan childEvent, 1)}
+	ch := &child{tree: t, events: make(chan childEvent, 1)}
 	go ch.wait()
 	return ch, nil
 }
 
-// wait reports the command's exit.
+// wait reports the job's end.
 func (ch *child) wait() {
-	code := cli.ExitFailed
-	if s, err := ch.process.Wait(); err == nil {
-		code = s.ExitCode()
+	exit := status{Code: cli.ExitFailed}
+	if s, err := ch.tree.command.Wait(); err == nil {
+		exit.Code = s.ExitCode()
 	}
-	ch.events <- childEvent{Stage: jobEnded, Status: status{Code: code}}
+	ch.tree.finish(exit)
+	ch.events <- childEvent{Stage: jobEnded, Status: exit}
 }
 
 func lookPath(name string) (string, error) { return exec.LookPath(name) }
 func checkProgram(string) error            { return nil }
 func runsAsAnother(string) bool            { return false }
 
-// signal and signalCommand do nothing: a console sends an interrupt to all its processes by itself.
-func (ch *child) signal(os.Signal) error        { return nil }
-func (ch *child) signalCommand(os.Signal) error { return nil }
+// signal and signalCommand send nothing: a console sends an interrupt to all its processes by itself.
+func (ch *child) signal(os.Signal) error {
+	ch.tree.noteStop()
+	return nil
+}
 
-func (ch *child) terminateCommand() error { return ch.process.Kill() }
-func (ch *child) terminate() error        { return ch.process.Kill() }
-func (ch *child) kill() error             { return ch.process.Kill() }
+func (ch *child) signalCommand(s os.Signal) error { return ch.signal(s) }
+
+func (ch *child) terminateCommand() error { return ch.tree.kill() }
+func (ch *child) terminate() error        { return ch.tree.kill() }
+func (ch *child) kill() error             { return ch.tree.kill() }
 func (ch *child) terminateOthers() error  { return nil }
 func (ch *child) resume() error           { return nil }
 func (ch *child) wake() error             { return nil }
 
-func (ch *child) pid() int               { return ch.process.Pid }
+func (ch *child) pid() int               { return ch.tree.command.Pid }
 func (ch *child) processNames() []string { return nil }
 func (ch *child) findStopped() (pid int) { return 0 }
 
