@@ -69,10 +69,7 @@ func lacking(cmds []redis.Cmder, access rule, effect string) error {
 	case rules == nil:
 		return nil
 	}
-	if effect != "" {
-		effect = ", so " + effect
-	}
-	return reason.Text(LacksPermissions + effect + ": grant it " + strings.Join(rules, " "))
+	return reason.Text(LacksPermissions + consequence(effect) + ": grant it " + strings.Join(rules, " "))
 }
 
 func aclName(cmd redis.Cmder) string {

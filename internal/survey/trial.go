@@ -16,7 +16,7 @@ import (
 // Trial is what a server has answered to the commands of locks.
 type Trial struct {
 	Forbidden error // the ACL permissions that every lock needs, and our user lacks
-	Refusal   error // any other reason why it grants no lock
+	Refusal   error // any other reason why its locks do not work
 	Advice    error // what is missing that only some calls need
 }
 
@@ -69,12 +69,13 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	// EVALSHA is left out, see noScript.
 	forVote = slices.DeleteFunc(slices.Clone(forVote), func(cmd redis.Cmder) bool { return cmd.Name() == "evalsha" })
 	forLocks := slices.Concat(onServer, forVote, onKeys)
-	t.Forbidden = lacking(forLocks, keysRule(c.Keys, onKeys), "")
-	t.Refusal = cmp.Or(refusedWrite(onKeys), absent(forLocks), refusedAcquire(script, run))
+	effect := effectOnLocks(forLocks)
+	t.Forbidden = lacking(forLocks, keysRule(c.Keys, onKeys), effect)
+	t.Refusal = cmp.Or(refusedWrite(onKeys), absent(forLocks, effect), refusedAcquire(script, run))
 
 	// 2. What some calls need.
-	forWaiting := slices.Concat(onQueues, onChannels)
-	t.Advice = cmp.Or(lacking(forWaiting, channelsRule(c.Keys, onChannels), "waiting calls poll, and RLock may fail"), absent(forWaiting))
+	forWaiting, effect := slices.Concat(onQueues, onChannels), effectOnWaiting(onQueues)
+	t.Advice = cmp.Or(lacking(forWaiting, channelsRule(c.Keys, onChannels), effect), absent(forWaiting, effect))
 	// A server that takes no writes refuses the queue, too.
 	if cmp.Or(t.Advice, t.Forbidden, refusedWrite(onKeys)) == nil && run.Err() == nil && script.Answer(1, run.Val()).NoQueues {
 		t.Advice = reason.Text(reason.UndeclaredKeys + ", so RLock and an ExtendFor that shortens a lock fail, and waiting calls poll: " +
@@ -114,14 +115,19 @@ func refusedWrite(cmds []redis.Cmder) error {
 	return nil
 }
 
-// absent returns an error if the server does not have one of the commands. No ACL rule would help.
-func absent(cmds []redis.Cmder) error {
+// absent returns which of the commands the server does not have, and the effect unless that is
+// empty; nil if it has them all. No ACL rule would help.
+func absent(cmds []redis.Cmder, effect string) error {
+	var names []string
 	for _, cmd := range cmds {
-		if reason.IsForbidden(cmd.Err()) && !reason.IsDenied(cmd.Err()) {
-			return reason.Format("it has no command %s, or that was renamed", strings.ToUpper(cmd.Name()))
+		if name := strings.ToUpper(cmd.Name()); isRefused(cmd) && !reason.IsDenied(cmd.Err()) && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
-	return nil
+	if names == nil {
+		return nil
+	}
+	return reason.Format("it has no command %s, or that was renamed%s", strings.Join(names, " or "), consequence(effect))
 }
 
 // refusedAcquire returns why the script did not get as far as to find the acquire of trialCall

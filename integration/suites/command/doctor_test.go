@@ -181,6 +181,49 @@ func TestGrantingWhatDoctorNamesMakesLocksWork(t *testing.T) {
 	}
 }
 
+func TestDoctorSaysWhatFailsWithoutACommand(t *testing.T) {
+	t.Parallel()
+	if p := servers.Preferred(t); p != servers.Processes {
+		t.Skipf("not for the provider %s", p)
+	}
+	for command, want := range map[string]struct {
+		code int
+		says string
+	}{
+		"set":      {cli.ExitIncomplete, "NO VOTE"},
+		"pexpire":  {cli.ExitIncomplete, "but renewals fail"},
+		"del":      {cli.ExitIncomplete, "but releases fail"},
+		"getrange": {cli.ExitIncomplete, "releases and renewals fail"},
+		"pttl":     {cli.ExitIncomplete, "shared acquires fail"},
+		"zadd":     {cli.ExitOK, "read locks fail"},
+		"publish":  {cli.ExitOK, "readers can starve a writer"},
+	} {
+		check := func(t *testing.T, addr string) {
+			out, _ := clitest.Execute(t, want.code, "doctor", "--best-effort", "--nodes", addr)
+			require.Contains(t, out, want.says)
+			pool, err := redlock.Open([]string{addr}, redlock.WithBestEffort(), redlock.WithNodeTimeout(2*time.Second), redlock.WithLogger(nil))
+			require.NoError(t, err)
+			defer pool.Close()
+			lock, err := pool.TryLock(t.Context(), "k")
+			require.Equal(t, err != nil, strings.Contains(out, "nobody gets a new lock"), "%v\n%s", err, out)
+			if err == nil {
+				require.Equal(t, lock.Extend(t.Context()) != nil, strings.Contains(out, "renewals"), out)
+				require.Equal(t, lock.Unlock(t.Context()) != nil, strings.Contains(out, "releases"), out)
+			}
+		}
+		t.Run(command+" is renamed", func(t *testing.T) {
+			t.Parallel()
+			check(t, servers.Start(t, 1, servers.WithArgs("--rename-command", command, "other")).Server(0).Addr())
+		})
+		t.Run(command+" is denied", func(t *testing.T) {
+			t.Parallel()
+			s := servers.Start(t, 1).Server(0)
+			require.NoError(t, s.Client().ACLSetUser(t.Context(), "default", "-"+command).Err())
+			check(t, s.Addr())
+		})
+	}
+}
+
 // lockAndWait has a writer wait for a reader, and then takes a permit.
 func lockAndWait(t *testing.T, url string, opts ...redlock.Option) {
 	var pools [2]*redlock.Pool

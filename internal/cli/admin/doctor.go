@@ -10,6 +10,7 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
@@ -40,8 +41,8 @@ and memory. "seat" is its place among the nodes, which a replacement takes over.
 Doctor changes no data, so it does not start the restart delay of a new or
 restarted node. To bring such a node to its vote, use redlock ready.
 
-Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if nobody gets a new
-lock, 125 for wrong arguments, 130 if it was interrupted.`,
+Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if locks do not work,
+125 for wrong arguments, 130 if it was interrupted.`,
 		Example: `  redlock doctor --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -174,16 +175,31 @@ func (r *doctorRun) conclude(h *redlock.Health) error {
 	case votes >= h.Need:
 		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: locks work", votes, len(h.Nodes), h.Need))
 		return &cli.ExitError{Code: cli.ExitFailed}
+	case countGranting(h) >= h.Need:
+		r.wrapped(fmt.Sprintf("%d of %d nodes work, and %d are needed: locks may be granted, but the requests named above fail", votes, len(h.Nodes), h.Need))
+		return &cli.ExitError{Code: cli.ExitIncomplete}
 	default:
 		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: nobody gets a new lock", votes, len(h.Nodes), h.Need))
 		return &cli.ExitError{Code: cli.ExitIncomplete}
 	}
 }
 
+// countGranting returns how many nodes may grant a lock, even if they cannot renew or release it.
+func countGranting(h *redlock.Health) (count int) {
+	for _, n := range h.Nodes {
+		if n.Problem == "" || survey.MayGrant(n.Problem) {
+			count++
+		}
+	}
+	return count
+}
+
 // health describes a node in one line.
 func health(n *redlock.NodeHealth) string {
 	text := "votes"
-	if n.Problem != "" {
+	if survey.MayGrant(n.Problem) {
+		text = "FAULTY: " + n.Problem
+	} else if n.Problem != "" {
 		text = "NO VOTE: " + cli.NameFlags(n.Problem)
 	}
 	if n.Version == "" {
