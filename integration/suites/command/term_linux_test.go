@@ -1,6 +1,7 @@
 package command
 
 import (
+	"os/exec"
 	"syscall"
 	"testing"
 
@@ -55,12 +56,13 @@ func TestRunAdvisesMoreNodesOnATerminal(t *testing.T) {
 
 // The pager is in redlock's process group, and uses the terminal while the command has it.
 func TestAPagerSharesTheTerminalWithTheCommand(t *testing.T) {
+	inBash := func(c *exec.Cmd) { c.Path = "/bin/bash" } // dash does not notice that a pager was continued
 	for name, first := range map[string]string{"it reads": ":", "it sets modes": "stty -echo </dev/tty"} {
 		t.Run(name, func(t *testing.T) {
 			c, console := clitest.OnConsole(t)
 			pager := `read line; ` + first + `; read key </dev/tty; echo "pager got $key"; cat`
 			_, ws, r := launchProbed(t, 3, shellJob("run k", `read x; echo; $P job; read x; echo "job got $x"`),
-				clitest.InShell(`set -m; "$0" "$@" | sh -c '`+pager+`'; echo "ended with $?"`), console)
+				clitest.InShell(`set -m; "$0" "$@" | sh -c '`+pager+`'; echo "ended with $?"`), inBash, console)
 			c.Types("first\nsecond\n")
 			c.Shows("pager got second")
 			ws.next().exit(0)

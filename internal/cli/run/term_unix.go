@@ -122,6 +122,7 @@ func (t *terminal) suspend(ch *child) {
 	signal.Notify(continued, unix.SIGCONT)
 	defer signal.Stop(continued)
 	t.takeBack(ch)
+	t.catchPagersTTOU() // after bg, a pager is quicker than we are
 	_ = unix.Kill(0, unix.SIGSTOP)
 	// Another thread may get SIGSTOP, and this one may run on for a moment. Wait, so that the
 	// command does not.
