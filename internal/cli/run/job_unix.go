@@ -47,7 +47,7 @@ const maxFreezes = 3
 
 // kill ends the job. It stops the processes first, so that no su dies before its session is known,
 // and none opens a session during the search.
-func (j *job) kill() error {
+func (j *job) kill() (err error) {
 	j.sessions.keep()
 	if j.root.isSearchable() {
 		_ = j.signalGroup(unix.SIGSTOP)
@@ -63,11 +63,11 @@ func (j *job) kill() error {
 			break
 		}
 	}
-	err := j.signalGroup(unix.SIGKILL)
 	for p := range others {
 		err = cmp.Or(err, p.signal(unix.SIGKILL))
 	}
-	return err
+	// The group comes last: the death of sudo hangs up its terminal, which continues its session.
+	return cmp.Or(j.signalGroup(unix.SIGKILL), err)
 }
 
 // signal sends a signal to each process once. The group comes first, because that takes no search.
