@@ -1,12 +1,10 @@
 package run
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,7 +28,7 @@ func (j *job) members() (found []member) {
 		return nil
 	}
 	began := time.Now()
-	all := processesBySession()
+	all := bySession(j.root.candidates())
 	ours, _ := unix.Getsid(0)
 	sessions := j.sessions.list()
 	if !j.rootHasOthers {
@@ -62,15 +60,9 @@ func (j *job) members() (found []member) {
 	return found
 }
 
-// processesBySession returns the PIDs of the machine.
-func processesBySession() map[int][]int {
+func bySession(pids []int) map[int][]int {
 	all := map[int][]int{}
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
+	for _, pid := range pids {
 		// Getsid is far cheaper than a file in /proc, and never blocks.
 		if session, err := unix.Getsid(pid); err == nil {
 			all[session] = append(all[session], pid)
@@ -140,36 +132,4 @@ func (p process) isStopped() bool {
 func (p process) name() string {
 	now, _ := readStat(p.pid)
 	return now.program
-}
-
-// procStat is a part of /proc/PID/stat.
-type procStat struct {
-	process
-	parent, session int
-	zombie          bool // all its threads have exited
-	stopped         bool // by a signal
-	program         string
-}
-
-// isSu returns whether a process may have opened a session for a command, and waits for the command.
-func (p procStat) isSu() bool {
-	return p.program == "su" || p.program == "runuser" || p.program == "sudo"
-}
-
-func readStat(pid int) (procStat, bool) {
-	// The fields are counted from behind the name, which may have any character.
-	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	nameEnd := bytes.LastIndexByte(text, ')')
-	fields := strings.Fields(string(text[nameEnd+1:]))
-	// A process without threads is being collected.
-	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
-		return procStat{}, false
-	}
-	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}
-	stat.program = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
-	stat.parent, _ = strconv.Atoi(fields[ppid])
-	stat.session, _ = strconv.Atoi(fields[session])
-	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)
-	return stat, true
 }

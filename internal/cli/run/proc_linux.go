@@ -1,0 +1,87 @@
+package run
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// candidates returns PIDs among which are p's descendants. A job is searched every second, so the
+// cost must follow the job's size and not the machine's. Only a kernel without CONFIG_PROC_CHILDREN
+// gives all its PIDs.
+func (p process) candidates() []int {
+	if _, err := os.Stat(childrenFile(p.pid, p.pid)); err != nil {
+		return numberedEntries("/proc")
+	}
+	pids, seen := []int{p.pid}, map[int]bool{p.pid: true}
+	for i := 0; i < len(pids); i++ { // the list grows
+		for _, child := range readChildren(pids[i]) {
+			if !seen[child] { // a child moves to another thread when its own ends
+				pids, seen[child] = append(pids, child), true
+			}
+		}
+	}
+	return pids[1:]
+}
+
+// readChildren returns the children of all threads. It can miss one only if the process collects
+// another child, or ends a thread, at that moment.
+func readChildren(pid int) (children []int) {
+	for _, thread := range numberedEntries(fmt.Sprintf("/proc/%d/task", pid)) {
+		text, _ := os.ReadFile(childrenFile(pid, thread))
+		for field := range strings.FieldsSeq(string(text)) {
+			if child, err := strconv.Atoi(field); err == nil {
+				children = append(children, child)
+			}
+		}
+	}
+	return children
+}
+
+func childrenFile(pid, thread int) string {
+	return fmt.Sprintf("/proc/%d/task/%d/children", pid, thread)
+}
+
+func numberedEntries(dir string) (numbers []int) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if n, err := strconv.Atoi(entry.Name()); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+// procStat is a part of /proc/PID/stat.
+type procStat struct {
+	process
+	parent, session int
+	zombie          bool // all its threads have exited
+	stopped         bool // by a signal
+	program         string
+}
+
+// isSu returns whether a process may have opened a session for a command, and waits for the command.
+func (p procStat) isSu() bool {
+	return p.program == "su" || p.program == "runuser" || p.program == "sudo"
+}
+
+func readStat(pid int) (procStat, bool) {
+	// The fields are counted from behind the name, which may have any character.
+	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	nameEnd := bytes.LastIndexByte(text, ')')
+	fields := strings.Fields(string(text[nameEnd+1:]))
+	// A process without threads is being collected.
+	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
+		return procStat{}, false
+	}
+	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}
+	stat.program = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
+	stat.parent, _ = strconv.Atoi(fields[ppid])
+	stat.session, _ = strconv.Atoi(fields[session])
+	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)
+	return stat, true
+}
