@@ -18,7 +18,7 @@ func MayGrant(problem string) bool { return strings.Contains(problem, mayGrant) 
 
 // laterUses has those commands, with the requests that need them.
 var laterUses = map[string][]string{
-	"pexpire":  {"renewals"},
+	"pexpire":  {"renewals", "minimum holds"},
 	"del":      {"releases"},
 	"getrange": {"renewals", "releases", "contended or shared acquires"},
 	"pttl":     {"contended or shared acquires"},

@@ -191,7 +191,7 @@ func TestDoctorSaysWhatFailsWithoutACommand(t *testing.T) {
 		says string
 	}{
 		"set":      {cli.ExitIncomplete, "NO VOTE"},
-		"pexpire":  {cli.ExitIncomplete, "but renewals fail"},
+		"pexpire":  {cli.ExitIncomplete, "but minimum holds and renewals fail"},
 		"del":      {cli.ExitIncomplete, "but releases fail"},
 		"getrange": {cli.ExitIncomplete, "releases and renewals fail"},
 		"pttl":     {cli.ExitIncomplete, "shared acquires fail"},
