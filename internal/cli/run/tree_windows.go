@@ -143,7 +143,7 @@ func (t *tree) finish(exit status) {
 	t.mu.Unlock()
 	defer windows.CloseHandle(job)
 	if !cutShort && windows.NTStatus(exit.Code) != windows.STATUS_CONTROL_C_EXIT {
-		_ = setLimits(job, 0)
+		_ = setLimits(job, windows.JOB_OBJECT_LIMIT_BREAKAWAY_OK)
 		return
 	}
 	for hasProcesses(job) {
