@@ -6,12 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
@@ -22,6 +23,7 @@ type wrapper struct {
 	line     string // the script's path follows
 	root     bool   // only root may use it
 	terminal bool   // redlock runs in a terminal
+	within   string // a script that starts the wrapper as "$@"; "": redlock starts it
 }
 
 var su = wrapper{line: "su nobody -s /bin/sh -c", root: true}
@@ -73,7 +75,10 @@ func (w wrapper) launch(t *testing.T, flags, script string) wrappedJob {
 	if w.terminal {
 		j.console, setup = clitest.OnConsole(t)
 	}
-	j.Process = clitest.Launch(t, j.nodes, strings.Fields("run k "+flags+" -- "+w.line+" "+dir+"/job"), setup)
+	if w.within != "" {
+		words = append([]string{"sh", "-c", w.within, "sh"}, words...)
+	}
+	j.Process = clitest.Launch(t, j.nodes, slices.Concat(strings.Fields("run k "+flags+" --"), words, []string{dir + "/job"}), setup)
 	return j
 }
 
@@ -151,13 +156,18 @@ func TestWorkUnderASuThatOthersEndStaysInTheJob(t *testing.T) {
 		}
 		return work
 	}
+	ctrlC := func(j wrappedJob, _ *probe) { j.console.Types("\x03") }
 	for name, c := range map[string]struct {
 		wrapper
 		end func(j wrappedJob, command *probe)
 	}{
-		"Ctrl-C": {wrapper{line: su.line, root: true, terminal: true}, func(j wrappedJob, _ *probe) { j.console.Types("\x03") }},
+		"Ctrl-C":            {wrapper{line: su.line, root: true, terminal: true}, ctrlC},
+		"Ctrl-C and a trap": {wrapper{line: su.line, root: true, terminal: true, within: `trap 'exit 1' INT; "$@"; exit`}, ctrlC},
 		"timeout expires": {wrappers["su in timeout"], func(j wrappedJob, command *probe) {
 			require.NoError(j.t, syscall.Kill(command.pid, syscall.SIGALRM))
+		}},
+		"su is killed": {su, func(j wrappedJob, command *probe) {
+			require.NoError(j.t, syscall.Kill(command.pid, syscall.SIGKILL))
 		}},
 		"the watcher dies": {su, func(j wrappedJob, command *probe) {
 			require.NoError(j.t, syscall.Kill(parentOf(j.t, command), syscall.SIGKILL))
@@ -180,18 +190,21 @@ const outlastASearch = "sleep 3; "
 // Deploy scripts start servers in this way.
 func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 	t.Parallel()
-	j := su.launch(t, "--grace 100ms", outlastASearch+"nohup $P server & exit 3")
-	server := j.next()
-	j.RequireExit(3)
-	requireSpared(t, server)
-}
-
-func TestWaitChildrenWaitsForWhatSuLeaves(t *testing.T) {
-	t.Parallel()
-	j := su.launch(t, "--wait-children", outlastASearch+"$P task &")
-	task := j.next()
-	require.Never(t, func() bool { return len(j.Ended) > 0 }, 3*time.Second, 50*time.Millisecond, "redlock has not waited")
-	requireSpared(t, task)
-	task.exit(0)
-	j.RequireExit(0)
+	for name, c := range map[string]struct {
+		flags string
+		code  int
+	}{
+		"the script fails":              {"", 3},
+		"a later pipe breaks":           {"", cli.ExitSignal + int(syscall.SIGPIPE)},
+		"other children are waited for": {"--wait-children", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := wrapper{line: su.line, root: true, within: fmt.Sprintf(`"$@"; exit %d`, c.code)}
+			j := w.launch(t, "--grace 100ms "+c.flags, outlastASearch+"nohup $P server &")
+			server := j.next()
+			j.RequireExit(c.code)
+			requireSpared(t, server)
+		})
+	}
 }

@@ -27,14 +27,13 @@ func (j *job) members() (found []member) {
 	if !j.root.isSearchable() {
 		return nil
 	}
-	began := time.Now()
+	f := findings{began: time.Now()}
 	all := bySession(j.root.candidates())
 	ours, _ := unix.Getsid(0)
 	sessions := j.sessions.list()
 	if !j.rootHasOthers {
 		sessions = append(sessions, session{ID: ours})
 	}
-	var open, inhabited []session
 	for i := 0; i < len(sessions); i++ { // the list grows
 		s := sessions[i]
 		for _, pid := range all[s.ID] {
@@ -45,18 +44,21 @@ func (j *job) members() (found []member) {
 			m := member{process: stat.process}
 			if s.ID != ours {
 				parent, _ := readStat(stat.parent)
-				m.hearsFromSu, inhabited = s.BySudo || parent.isSu(), append(inhabited, s)
+				m.hearsFromSu, f.inhabited = s.BySudo || parent.isSu(), append(f.inhabited, s)
 			}
 			found = append(found, m)
 			for _, opened := range stat.openedSessions(all) {
-				open = append(open, opened)
+				f.open = append(f.open, opened)
+				if !opened.BySudo && stat.hasAbandoned(opened.ID) {
+					f.interrupted = append(f.interrupted, opened)
+				}
 				if !slices.Contains(sessions, opened) {
 					sessions = append(sessions, opened)
 				}
 			}
 		}
 	}
-	j.sessions.note(began, open, inhabited)
+	j.sessions.note(f)
 	return found
 }
 
@@ -84,6 +86,15 @@ func (p procStat) openedSessions(all map[int][]int) (opened []session) {
 		}
 	}
 	return opened
+}
+
+// hasAbandoned returns whether p sleeps although its child has exited. su collects its child at
+// once, except in the two seconds between a signal and its own end.
+func (p process) hasAbandoned(child int) bool {
+	before, _ := readStat(child)
+	parent, _ := readStat(p.pid)
+	after, _ := readStat(child)
+	return before.zombie && parent.sleeping && after.zombie
 }
 
 func (p process) isAncestorOf(descendant procStat) bool {

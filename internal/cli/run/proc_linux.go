@@ -60,6 +60,7 @@ type procStat struct {
 	parent, session int
 	zombie          bool // all its threads have exited
 	stopped         bool // by a signal
+	sleeping        bool
 	program         string
 }
 
@@ -78,7 +79,8 @@ func readStat(pid int) (procStat, bool) {
 	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
 		return procStat{}, false
 	}
-	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}
+	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1"}
+	stat.stopped, stat.sleeping = fields[state] == "T", fields[state] == "S"
 	stat.program = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
 	stat.parent, _ = strconv.Atoi(fields[ppid])
 	stat.session, _ = strconv.Atoi(fields[session])

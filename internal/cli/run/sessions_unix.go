@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"golang.org/x/sys/unix"
 )
 
 // sessionInterval is how often redlock searches for sessions, in case something else ends their su.
@@ -26,12 +27,26 @@ type session struct {
 // note the session before su ends.
 //
 // A session leaves the job soon after its su has ended, because scripts start servers with
-// su -c 'nohup server &'. After keep, a session stays for as long as it has processes.
+// su -c 'nohup server &'. A kept session stays for as long as it has processes.
 type suSessions struct {
-	mu    sync.Mutex            // guards the fields below
-	seen  map[session]time.Time // the start of the last search that has noted each
-	since time.Time             // earlier searches no longer count
-	kept  bool
+	mu    sync.Mutex // guards the fields below
+	seen  map[session]sighting
+	since time.Time // earlier searches no longer count
+	kept  bool      // all sessions are kept
+}
+
+// sighting is what searches have found out about a session.
+type sighting struct {
+	at   time.Time // the start of the last search that has noted the session
+	kept bool
+}
+
+// findings are the sessions that one search has found.
+type findings struct {
+	began       time.Time
+	open        []session // with their su
+	interrupted []session // with a su that a signal is ending
+	inhabited   []session // with any process
 }
 
 func (s *suSessions) list() []session {
@@ -40,19 +55,24 @@ func (s *suSessions) list() []session {
 	return slices.Collect(maps.Keys(s.seen))
 }
 
-// note records a search, with the sessions that had a su and the sessions that had any process.
-func (s *suSessions) note(began time.Time, open, inhabited []session) {
+// note records a search.
+func (s *suSessions) note(f findings) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.kept {
-		open = slices.Concat(open, inhabited)
+	if f.began.Before(s.since) {
+		return
 	}
 	if s.seen == nil {
-		s.seen = map[session]time.Time{}
+		s.seen = map[session]sighting{}
 	}
-	for _, found := range open {
-		if !began.Before(s.since) && began.After(s.seen[found]) {
-			s.seen[found] = began
+	for _, found := range slices.Concat(f.open, f.inhabited) {
+		last := s.seen[found]
+		last.kept = last.kept || slices.Contains(f.interrupted, found)
+		if s.kept || last.kept || slices.Contains(f.open, found) {
+			if f.began.After(last.at) {
+				last.at = f.began
+			}
+			s.seen[found] = last
 		}
 	}
 }
@@ -64,18 +84,19 @@ func (s *suSessions) forgetBefore(t time.Time) {
 	if t.After(s.since) {
 		s.since = t
 	}
-	maps.DeleteFunc(s.seen, func(_ session, seen time.Time) bool { return seen.Before(t) })
+	maps.DeleteFunc(s.seen, func(_ session, last sighting) bool { return last.at.Before(t) })
 }
 
 // adopt gives the watcher the sessions that redlock knows, in place of its own.
 func (s *suSessions) adopt(known []session) {
 	now := time.Now()
-	s.note(now, known, nil)
+	s.note(findings{began: now, open: known})
 	if !s.isKept() {
 		s.forgetBefore(now)
 	}
 }
 
+// keep keeps all sessions, and later ones, too.
 func (s *suSessions) keep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,10 +160,11 @@ func (ch *child) shareSessions() {
 	}
 }
 
-// wasCutShort returns whether a signal has ended the command, or a shell or timeout reports that of
-// its child.
+// wasCutShort returns whether the command was told to stop or killed, or a shell or timeout reports
+// that of its child.
 func (s status) wasCutShort() bool {
-	const timedOut, lastSignal = 124, 64
+	const timedOut = 124
 	code := s.exitCode()
-	return code == timedOut || code > cli.ExitSignal && code <= cli.ExitSignal+lastSignal
+	stops := []unix.Signal{unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGKILL, unix.SIGTERM}
+	return code == timedOut || slices.Contains(stops, unix.Signal(code-cli.ExitSignal))
 }

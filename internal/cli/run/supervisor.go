@@ -67,9 +67,6 @@ const (
 func (s *supervisor) watch() {
 	detach := s.term.attach(s.child)
 	defer detach()
-	if s.waitChildren {
-		s.child.keepSessions()
-	}
 	ending, lost := s.lock.Context().Done(), s.lock.Lost()
 	timer := time.NewTimer(deadlineInterval)
 	defer timer.Stop()
