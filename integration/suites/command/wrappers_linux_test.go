@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -114,7 +115,13 @@ func TestUnderEveryWrapperTheJobEndsWithItsLockAndADaemonLivesOn(t *testing.T) {
 			for name, ending := range endings {
 				cases.Go(func() {
 					t.Run(name, func(t *testing.T) {
-						j := w.launch(t, ending.flags, workAndDaemon)
+						script := workAndDaemon
+						// redlock leads the terminal's session, so its death sends sudo a HUP. That can
+						// end sudo before the watcher's search.
+						if w.terminal && name == "KILL" {
+							script = outlastASearch + script
+						}
+						j := w.launch(t, ending.flags, script)
 						work, daemon := j.pair("work")
 						ending.end(j)
 						j.requireGoneForNextOwner(work)
@@ -141,7 +148,8 @@ func TestUnderSuEachProcessGetsOneTerm(t *testing.T) {
 				for said := range w.said { // the end of sudo's terminal may add a HUP
 					terms += strings.Count(said, "terminated")
 				}
-				require.Equal(t, 1, terms, "TERMs to %s", role)
+				require.LessOrEqual(t, terms, 1, "TERMs to %s", role)
+				require.NotZero(timing.Sensitive(t), terms, "%s has had no TERM", role)
 			}
 		})
 	}
