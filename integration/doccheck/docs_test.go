@@ -72,7 +72,7 @@ func TestDocsNamePathsThatExist(t *testing.T) {
 func TestDocsNameDeclarationsThatExist(t *testing.T) {
 	for kind, c := range map[string]struct{ named, files, declared string }{
 		"test":        {"`((?:Test|Benchmark|Fuzz)[A-Z]\\w+)", `_test\.go$`, `\nfunc (\w+)\(`},
-		"make target": {"(?m)(?:`|^    |^\\$ )make ([a-z-]+)", `^Makefile$`, `(?m)^([a-z-]+):`},
+		"make target": {"(?m)(?:`|^    |^\\$ )make ([a-z][a-z-]*)", `^Makefile$`, `(?m)^([a-z-]+):`},
 		"method":      {"`(?:Pool|Lock)\\.([A-Z]\\w+)", `^\w+\.go$`, `\nfunc \(\w+ \*(?:Pool|Lock)\) (\w+)`},
 	} {
 		declared := mentions(t, c.files, c.declared)
