@@ -200,15 +200,17 @@ func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		flags string
+		pause int // seconds between su's exit and the script's
 		code  int
 	}{
-		"the script fails":              {"", 3},
-		"a later pipe breaks":           {"", cli.ExitSignal + int(syscall.SIGPIPE)},
-		"other children are waited for": {"--wait-children", 0},
+		"the script fails":              {code: 3},
+		"a later pipe breaks":           {code: cli.ExitSignal + int(syscall.SIGPIPE)},
+		"the script is cut short later": {pause: 5, code: cli.ExitSignal + int(syscall.SIGTERM)},
+		"other children are waited for": {flags: "--wait-children"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := wrapper{line: su.line, root: true, within: fmt.Sprintf(`"$@"; exit %d`, c.code)}
+			w := wrapper{line: su.line, root: true, within: fmt.Sprintf(`"$@"; sleep %d; exit %d`, c.pause, c.code)}
 			j := w.launch(t, "--grace 100ms "+c.flags, outlastASearch+"nohup $P server &")
 			server := j.next()
 			j.RequireExit(c.code)
