@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -15,19 +16,42 @@ func (p process) candidates() []int {
 	if _, err := os.Stat(childrenFile(p.pid, p.pid)); err != nil {
 		return numberedEntries("/proc")
 	}
-	pids, seen := []int{p.pid}, map[int]bool{p.pid: true}
-	for i := 0; i < len(pids); i++ { // the list grows
-		for _, child := range readChildren(pids[i]) {
-			if !seen[child] { // a child moves to another thread when its own ends
-				pids, seen[child] = append(pids, child), true
-			}
-		}
-	}
-	return pids[1:]
+	return descendants(p.pid, readChildren)
 }
 
-// readChildren returns the children of all threads. It can miss one only if the process collects
-// another child, or ends a thread, at that moment.
+// maxReadings bounds how often a search reads one process's children: it may fork without a pause.
+const maxReadings = 5
+
+// descendants walks a tree that changes meanwhile. A process that ends leaves its children to an
+// ancestor, which the walk has read before, and a reading can skip a child while another is being
+// collected. So after its descendants, each process is read again until two readings agree.
+func descendants(root int, childrenOf func(pid int) []int) (found []int) {
+	seen := map[int]bool{root: true}
+	var visit func(pid int)
+	visit = func(pid int) {
+		var previous []int
+		if pid == root {
+			previous = []int{0} // root adopts orphans, so even an empty reading has to be repeated
+		}
+		for range maxReadings {
+			children := childrenOf(pid)
+			if slices.Equal(children, previous) {
+				return
+			}
+			for _, child := range children {
+				if !seen[child] {
+					found, seen[child] = append(found, child), true
+					visit(child)
+				}
+			}
+			previous = children
+		}
+	}
+	visit(root)
+	return found
+}
+
+// readChildren returns the children of all threads.
 func readChildren(pid int) (children []int) {
 	for _, thread := range numberedEntries(fmt.Sprintf("/proc/%d/task", pid)) {
 		text, _ := os.ReadFile(childrenFile(pid, thread))
