@@ -11,6 +11,43 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
+// Do waits for the resource, runs the function, and unlocks. The function's error is Do's.
+func ExamplePool_Do() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	errSoldOut := errors.New("sold out")
+	seats := 1
+
+	for _, customer := range []string{"first", "second"} {
+		err := pool.Do(context.Background(), "concert:42", func(ctx context.Context) error {
+			if seats == 0 { // pass ctx to all protected work: it ends if the lock is lost
+				return errSoldOut
+			}
+			seats--
+			return nil
+		}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+		switch {
+		case err == nil:
+			fmt.Println(customer, "has a seat")
+		case errors.Is(err, redlock.ErrLost): // test this first: it is joined with the function's error
+			fmt.Println(customer, "may have a seat; check before you retry:", err)
+		default: // the function has failed, or has not begun
+			fmt.Println(customer, "has no seat:", err)
+		}
+	}
+	// Output:
+	// first has a seat
+	// second has no seat: sold out
+}
+
 // The caller hangs up halfway. The work goes on, and the lock is released only after it.
 func ExampleWithRunToCompletion() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
