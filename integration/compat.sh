@@ -65,7 +65,8 @@ for server in "${servers[@]}"; do
 	: >"$bin/results"
 	failures=
 	if ! REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$binary \
-		"$bin/runner" -bin "$bin" -width 3 -timeout 30m $mode -results "$bin/results" $(selections "$server"); then
+		"$bin/runner" -bin "$bin" -width 3 -timeout 30m $mode -results "$bin/results" $(selections "$server") |
+		sed -uE 's/^RESULT: (.* skipped), /\1\nRESULT: /'; then # the table has the totals, in which a partly skipped test has not passed
 		failed=1
 		failures=" **fails:** $(tests ^FAIL | xargs)"
 	fi
