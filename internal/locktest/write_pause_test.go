@@ -81,3 +81,25 @@ func TestInspectAnswersInAPauseOfWrites(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestAPauseOfWritesIsReportedAsOneOutage(t *testing.T) {
+	for _, nodes := range []int{1, 3} { // the quorum needs the node, or can spare it
+		onPeers(t, nodes, func(t *testing.T, ps Peers) {
+			z, paused := newZone(ps), new(atomic.Bool)
+			z.point(0, pausable(ps[0].Dial, paused))
+			var lost, back atomic.Int32
+			p := z.pool(t, WithObserver(Observer{NodeLost: func(Event) { lost.Add(1) }, NodeBack: func(Event) { back.Add(1) }}))
+			warm(t, p)
+			paused.Store(true)
+			for range 30 {
+				_ = unlocked(p.TryLock(bg, "a"))
+				time.Sleep(time.Second)
+			}
+			require.Zero(t, back.Load(), "a node that grants nothing is called back")
+			paused.Store(false)
+			time.Sleep(2 * neededNodeTimeout)
+			require.EqualValues(t, 1, lost.Load())
+			require.EqualValues(t, 1, back.Load())
+		})
+	}
+}
