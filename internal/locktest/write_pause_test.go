@@ -103,3 +103,26 @@ func TestAPauseOfWritesIsReportedAsOneOutage(t *testing.T) {
 		})
 	}
 }
+
+// The pool may have its new connection just as it is due to come to rest.
+func TestAnIdlePoolReportsTheEndOfASilence(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		for _, silence := range []time.Duration{7 * time.Second, 10 * time.Second} {
+			onPeers(t, nodes, func(t *testing.T, ps Peers) {
+				var lost, back atomic.Int32
+				p := newZone(ps).pool(t, WithObserver(Observer{NodeLost: func(Event) { lost.Add(1) }, NodeBack: func(Event) { back.Add(1) }}))
+				warm(t, p)
+				time.Sleep(50 * time.Second)
+				ps[0].Freeze()
+				time.Sleep(silence)
+				ps[0].Thaw()
+				time.Sleep(time.Minute)
+				require.EqualValues(t, 1, lost.Load(), "%d nodes, silent for %v", nodes, silence)
+				require.EqualValues(t, 1, back.Load(), "%d nodes, silent for %v", nodes, silence)
+				before := dials(ps)
+				time.Sleep(5 * time.Minute)
+				require.Equal(t, before, dials(ps), "the pool has not come to rest")
+			})
+		}
+	}
+}
