@@ -37,10 +37,12 @@ func ExamplePool_Do() {
 		switch {
 		case err == nil:
 			fmt.Println(customer, "has a seat")
-		case errors.Is(err, redlock.ErrLost): // test this first: it is joined with the function's error
-			fmt.Println(customer, "may have a seat; check before you retry:", err)
-		default: // the function has failed, or has not begun
+		case errors.Is(err, errSoldOut):
 			fmt.Println(customer, "has no seat:", err)
+		case errors.Is(err, redlock.ErrHeld), errors.Is(err, redlock.ErrNoQuorum): // the function has not run
+			fmt.Println(customer, "can try again:", err)
+		default: // ErrLost, or a write whose outcome is unknown
+			fmt.Println(customer, "may have a seat; check before you retry:", err)
 		}
 	}
 	// Output:
