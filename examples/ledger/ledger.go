@@ -121,6 +121,7 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
 // It stops after a minute or 1000 payouts. Failed payouts are reported, and left to later calls.
+// Each send gets 10 s: raise that if your bank is slower.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
 		var due []Transfer
