@@ -3,7 +3,6 @@ package redlockotel
 import (
 	"context"
 	"math"
-	"reflect"
 
 	"github.com/redlock/redlock"
 	"go.opentelemetry.io/otel/attribute"
@@ -23,7 +22,7 @@ var poolGauges = []measure[redlock.Stats]{
 	{"redlock.degraded", "{lock}", "Held locks that a node lacks", func(s redlock.Stats) float64 { return float64(s.Degraded) }},
 	{"redlock.waiting", "{call}", "Calls that wait for a lock", func(s redlock.Stats) float64 { return float64(s.Waiting) }},
 	{"redlock.renewal.lateness.max", "s", "How late a renewal began, at worst, since the pool was made", func(s redlock.Stats) float64 { return s.MaxLateness.Seconds() }},
-	{"redlock.quorum", "{node}", "Nodes that must grant a lock", newerField[redlock.Stats]("Need")},
+	{"redlock.quorum", "{node}", "Nodes that must grant a lock", func(s redlock.Stats) float64 { return float64(s.Need) }},
 }
 
 var poolCounters = []measure[redlock.Stats]{
@@ -36,7 +35,7 @@ var poolCounters = []measure[redlock.Stats]{
 var nodeGauges = []measure[redlock.NodeStats]{
 	{"redlock.node.votes", "{vote}", "1 if the node has a vote", votes},
 	{"redlock.node.up", "{node}", "1 if the node answers", up},
-	{"redlock.node.dials.failing", "{node}", "1 if the node's connection works, but new ones fail", newerField[redlock.NodeStats]("DialsFail")},
+	{"redlock.node.dials.failing", "{node}", "1 if the node's connection works, but new ones fail", dialsFailing},
 	{"redlock.node.undo.pending", "{token}", "Releases that the node has not confirmed", func(s redlock.NodeStats) float64 { return float64(s.UndoPending) }},
 	{"redlock.node.clock.rate", "1", "How much faster than ours the node's clock runs at least, as a share", rate},
 }
@@ -78,20 +77,11 @@ func rate(s redlock.NodeStats) float64 {
 	return math.Copysign(max(0, math.Abs(s.Clock.Rate)-s.Clock.RateBound), s.Clock.Rate)
 }
 
-// newerField reads an int or a bool by name, because the version of redlock that go.mod requires
-// lacks the field. With that version the value is unknown, so its metric is absent.
-func newerField[S any](name string) func(S) float64 {
-	return func(s S) float64 {
-		switch field := reflect.ValueOf(s).FieldByName(name); {
-		case !field.IsValid():
-			return math.NaN()
-		case field.CanInt():
-			return float64(field.Int())
-		case field.Bool():
-			return 1
-		}
-		return 0
+func dialsFailing(s redlock.NodeStats) float64 {
+	if s.DialsFail {
+		return 1
 	}
+	return 0
 }
 
 // Watch reports the pool's Stats at each collection, until stop is called. Call stop before you

@@ -18,9 +18,3 @@ func TestAClockIsOnlyAccusedOfWhatIsCertain(t *testing.T) {
 	}
 	require.True(t, math.IsNaN(rate(redlock.NodeStats{Clock: redlock.ClockStats{Offset: time.Second}})), "not known yet")
 }
-
-func TestAFieldThatAnOlderLibraryLacksIsUnknown(t *testing.T) {
-	type older struct{ Held int }
-	require.True(t, math.IsNaN(newerField[older]("Need")(older{Held: 2})))
-	require.EqualValues(t, 2, newerField[older]("Held")(older{Held: 2}))
-}
