@@ -107,6 +107,9 @@ func TestUnderEveryWrapperTheJobEndsWithItsLockAndADaemonLivesOn(t *testing.T) {
 		"TERM":     {"--grace 1s", func(j wrappedJob) { j.Signal(syscall.SIGTERM) }},
 		"KILL":     {withShortTTL, func(j wrappedJob) { j.Signal(syscall.SIGKILL) }},
 	}
+	// If all jobs started at once, the race detector would keep some from beginning within their
+	// maximum hold.
+	starting := make(chan struct{}, 4)
 	for name, w := range wrappers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -121,8 +124,12 @@ func TestUnderEveryWrapperTheJobEndsWithItsLockAndADaemonLivesOn(t *testing.T) {
 						if w.terminal && name == "KILL" {
 							script = outlastASearch + script
 						}
+						starting <- struct{}{}
+						started := sync.OnceFunc(func() { <-starting })
+						defer started()
 						j := w.launch(t, ending.flags, script)
 						work, daemon := j.pair("work")
+						started()
 						ending.end(j)
 						j.requireGoneForNextOwner(work)
 						requireSpared(t, daemon)
