@@ -13,7 +13,7 @@ import (
 var variants = map[class]int{
 	"forgotten-job":    6,
 	"wrong-wall-clock": 48, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,
-	"long-lease-ends-early": 16, "min-hold": 20, "resized-lease": 8, "late-replicas": 8,
+	"long-lease-ends-early": 16, "min-hold": 20, "resized-lease": 48, "late-replicas": 8,
 	"replayed-nonce": 12, "abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
 	"forgotten-option": 8,
 }
