@@ -55,5 +55,5 @@ func TestTheBooksGoWrongWithoutFencesql(t *testing.T) {
 	require.NoError(t, err)
 	require.Error(t, service.AuditMoney(), "the books are right without a fence, so these faults prove nothing about it")
 	require.Contains(t, summary.String(), "BROKEN  books")
-	t.Logf("RESULT: Without `fencesql` the books are wrong after %d faults.", summary.Faults)
+	t.Logf("RESULT: Without `fencesql` the books go wrong at fault number %d.", summary.Faults)
 }
