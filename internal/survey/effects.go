@@ -20,8 +20,8 @@ func MayGrant(problem string) bool { return strings.Contains(problem, mayGrant) 
 var laterUses = map[string][]string{
 	"pexpire":  {"renewals", "minimum holds"},
 	"del":      {"releases"},
-	"getrange": {"renewals", "releases", "contended or shared acquires"},
-	"pttl":     {"contended or shared acquires"},
+	"getrange": {"renewals", "releases", "minimum holds", "contended or shared acquires"},
+	"pttl":     {"minimum holds", "contended or shared acquires"},
 }
 
 // effectOnLocks returns what fails without the refused ones of cmds; "" if every acquire does.

@@ -194,7 +194,7 @@ func TestDoctorSaysWhatFailsWithoutACommand(t *testing.T) {
 		"pexpire":  {cli.ExitIncomplete, "but minimum holds and renewals fail"},
 		"del":      {cli.ExitIncomplete, "but releases fail"},
 		"getrange": {cli.ExitIncomplete, "releases and renewals fail"},
-		"pttl":     {cli.ExitIncomplete, "shared acquires fail"},
+		"pttl":     {cli.ExitIncomplete, "shared acquires and minimum holds fail"},
 		"zadd":     {cli.ExitOK, "read locks fail"},
 		"publish":  {cli.ExitOK, "readers can starve a writer"},
 	} {
@@ -209,6 +209,8 @@ func TestDoctorSaysWhatFailsWithoutACommand(t *testing.T) {
 			if err == nil {
 				require.Equal(t, lock.Extend(t.Context()) != nil, strings.Contains(out, "renewals"), out)
 				require.Equal(t, lock.Unlock(t.Context()) != nil, strings.Contains(out, "releases"), out)
+				_, err = pool.TryLock(t.Context(), "daily", redlock.WithOnce(time.Minute))
+				require.Equal(t, err != nil, strings.Contains(out, "minimum holds"), "%v\n%s", err, out)
 			}
 		}
 		t.Run(command+" is renamed", func(t *testing.T) {
