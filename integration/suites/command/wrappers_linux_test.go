@@ -39,7 +39,7 @@ var wrappers = map[string]wrapper{
 	"sudo in a terminal": {line: "sudo -u nobody", root: true, terminal: true},
 	"su in sudo":         {line: "sudo " + su.line, root: true, terminal: true},
 	"su in timeout":      {line: "timeout 60 " + su.line, root: true},
-	"setpriv":            {line: "setpriv --reuid nobody --regid 65534 --init-groups", root: true},
+	"setpriv":            {line: "setpriv --reuid nobody --regid 65534 --init-groups --pdeathsig keep", root: true},
 	"timeout":            {line: "timeout 60"},
 	"nohup":              {line: "nohup"},
 	"xargs":              {line: "xargs"},
@@ -222,6 +222,45 @@ func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 			server := j.next()
 			j.RequireExit(c.code)
 			requireSpared(t, server)
+		})
+	}
+}
+
+// stopForCleanUp starts a job, and sends it TERM. Its trap then runs a command under su, and exits
+// with code.
+func stopForCleanUp(t *testing.T, flags, command string, code int) wrappedJob {
+	script := fmt.Sprintf(`trap 'trap - TERM; %s "%s"; exit %d' TERM; $P job; exit`, su.line, command, code)
+	j := wrapper{line: "env", root: true}.launch(t, flags, script)
+	j.next()
+	j.Signal(syscall.SIGTERM)
+	return j
+}
+
+// A cold backup stops a server, and starts it again in a trap.
+func TestAServerThatACleanUpStartsUnderSuLivesOn(t *testing.T) {
+	t.Parallel()
+	for name, code := range map[string]int{"it succeeds": cli.ExitOK, "it reports the TERM": cli.ExitSignal + int(syscall.SIGTERM)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := stopForCleanUp(t, "--wait-children --grace 1s", "nohup $P server & "+outlastASearch, code)
+			server := j.next()
+			j.RequireExit(code)
+			requireSpared(t, server)
+		})
+	}
+}
+
+func TestACleanUpUnderSuThatIsCutShortEndsWithTheLock(t *testing.T) {
+	t.Parallel()
+	// After TERM, su ends before the grace does.
+	for sig, flags := range map[syscall.Signal]string{syscall.SIGTERM: "--grace 6s", syscall.SIGKILL: withShortTTL} {
+		t.Run(sig.String(), func(t *testing.T) {
+			t.Parallel()
+			// The shell ignores TERM, so su does not look interrupted.
+			j := stopForCleanUp(t, flags, `trap \"\" TERM; `+outlastASearch+"$P work stubborn; exit", cli.ExitFailed)
+			work := j.next()
+			j.Signal(sig)
+			j.requireGoneForNextOwner(work)
 		})
 	}
 }

@@ -110,7 +110,7 @@ func (ch *child) relay(w *watcherProcess) childEvent {
 			ev = childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
 		}
 		if ev.Stage != commandRuns {
-			ch.settleSessions(ev.Status)
+			ch.settleSessions(ev)
 		}
 		if ev.Stage == jobEnded {
 			return ev
@@ -159,6 +159,9 @@ func (ch *child) processNames() (names []string) {
 	}
 	return names
 }
+
+// isEmpty returns whether the job has no process left.
+func (ch *child) isEmpty() bool { return !ch.job.hasGroup() && len(ch.job.members()) == 0 }
 
 // checkGroup notices the end of the command's group, see job.hasGroup.
 func (ch *child) checkGroup() { ch.job.hasGroup() }

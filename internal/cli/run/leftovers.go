@@ -34,18 +34,22 @@ func pollInterval(lasted time.Duration) time.Duration {
 
 // superviseLeftovers does what is due to them. ending says that the work under the lock must stop.
 func (s *supervisor) superviseLeftovers(ending bool) {
+	stopped := s.stopSignal != nil || s.isStop(s.status.Signal) // Ctrl-C reaches the command, but not us
+	overdue := !s.waitChildren && time.Since(s.leftovers.since) >= s.grace
 	switch {
 	case !s.leftovers.killAt.IsZero():
 		if time.Now().After(s.leftovers.killAt) {
 			_ = s.child.kill()
 		}
+	case !ending && !stopped && !overdue: // they may finish
+	case s.child.isEmpty(): // the watcher has yet to learn that a session of su has left the job
 	case ending:
 		s.noteCutByLock()
 		s.terminateLeftovers("the lock is ending: " + s.reason(s.lock))
-	case s.stopSignal != nil, s.isStop(s.status.Signal): // Ctrl-C reaches the command, but not us
+	case stopped:
 		s.noteCutBySignal(s.stopSignal)
 		s.terminateLeftovers("the job was told to stop")
-	case !s.waitChildren && time.Since(s.leftovers.since) >= s.grace:
+	default:
 		s.terminateLeftovers(fmt.Sprintf(
 			"they have not ended within the --grace of %v. To wait for them, give --wait-children",
 			s.grace.Round(time.Millisecond)))

@@ -16,6 +16,10 @@ import (
 // After TERM or Ctrl-C, su stays for two seconds.
 const sessionInterval = time.Second
 
+// keptFor is how long a kept session outlasts searches that find no process in it. A search can
+// miss one, and finds none once the watcher has exited.
+const keptFor = 2 * sessionInterval
+
 // session is a session with processes of a job.
 type session struct {
 	ID     int
@@ -29,10 +33,11 @@ type session struct {
 // A session leaves the job soon after its su has ended, because scripts start servers with
 // su -c 'nohup server &'. A kept session stays for as long as it has processes.
 type suSessions struct {
-	mu    sync.Mutex // guards the fields below
-	seen  map[session]sighting
-	since time.Time // earlier searches no longer count
-	kept  bool      // all sessions are kept
+	mu      sync.Mutex // guards the fields below
+	seen    map[session]sighting
+	since   time.Time // earlier searches no longer count
+	kept    bool      // all sessions are kept
+	stopped bool      // redlock has told the job to stop
 }
 
 // sighting is what searches have found out about a session.
@@ -84,7 +89,12 @@ func (s *suSessions) forgetBefore(t time.Time) {
 	if t.After(s.since) {
 		s.since = t
 	}
-	maps.DeleteFunc(s.seen, func(_ session, last sighting) bool { return last.at.Before(t) })
+	maps.DeleteFunc(s.seen, func(_ session, last sighting) bool {
+		if last.kept {
+			return t.Sub(last.at) > keptFor
+		}
+		return last.at.Before(t)
+	})
 }
 
 // adopt gives the watcher the sessions that redlock knows, in place of its own.
@@ -109,11 +119,29 @@ func (s *suSessions) isKept() bool {
 	return s.kept
 }
 
-// keepSessions has the work under su stay in the job when su ends. Call it before a signal that
+// keepForStop keeps the sessions that are known now. A later su misses the signal, and may belong
+// to a clean-up that starts a server again.
+func (s *suSessions) keepForStop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = true
+	for known, last := range s.seen {
+		last.kept = true
+		s.seen[known] = last
+	}
+}
+
+func (s *suSessions) isStopped() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stopped
+}
+
+// keepSessions has the work under su stay in the job when su ends. Call it before each signal that
 // may end su.
 func (ch *child) keepSessions() {
-	ch.job.sessions.keep()
 	ch.job.members()
+	ch.job.sessions.keepForStop()
 	ch.shareSessions()
 }
 
@@ -135,10 +163,10 @@ func (ch *child) followSessions(done <-chan struct{}) {
 }
 
 // settleSessions decides, once the command has exited, whether a su that has just ended has left
-// work or daemons.
-func (ch *child) settleSessions(exit status) {
+// work or daemons. If redlock has stopped the job, the exit status says nothing about a later su.
+func (ch *child) settleSessions(exit childEvent) {
 	switch sessions := ch.job.sessions; {
-	case exit.wasCutShort():
+	case exit.Unwatched, exit.Status.wasCutShort() && !sessions.isStopped():
 		sessions.keep()
 	case !sessions.isKept() && len(sessions.list()) > 0:
 		ch.refreshSessions(time.Now())

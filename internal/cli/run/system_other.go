@@ -64,6 +64,7 @@ func (ch *child) wake() error             { return nil }
 
 func (ch *child) pid() int               { return ch.tree.command.Pid }
 func (ch *child) processNames() []string { return nil }
+func (ch *child) isEmpty() bool          { return false }
 func (ch *child) findStopped() (pid int) { return 0 }
 
 // setKillTime does nothing: there is no watcher.
