@@ -226,10 +226,10 @@ func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 	}
 }
 
-// stopForCleanUp starts a job, and sends it TERM. Its trap then runs a command under su, and exits
-// with code.
+// stopForCleanUp starts a job, and sends it TERM. Its trap waits for redlock's search after that
+// signal, runs a command under su, and exits with code.
 func stopForCleanUp(t *testing.T, flags, command string, code int) wrappedJob {
-	script := fmt.Sprintf(`trap 'trap - TERM; %s "%s"; exit %d' TERM; $P job; exit`, su.line, command, code)
+	script := fmt.Sprintf(`trap 'trap - TERM; sleep 2; %s "%s"; exit %d' TERM; $P job; exit`, su.line, command, code)
 	j := wrapper{line: "env", root: true}.launch(t, flags, script)
 	j.next()
 	j.Signal(syscall.SIGTERM)

@@ -59,7 +59,8 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 // terminateLeftovers ends the wait for them.
 func (s *supervisor) terminateLeftovers(why string) {
 	s.leftovers.killAt = time.Now().Add(s.grace)
-	s.child.keepSessions()
+	signalled := s.child.keepSessions()
+	defer signalled()
 	what := "TERM"
 	switch s.termed {
 	case reachJob:

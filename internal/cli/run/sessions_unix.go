@@ -138,11 +138,15 @@ func (s *suSessions) isStopped() bool {
 }
 
 // keepSessions has the work under su stay in the job when su ends. Call it before each signal that
-// may end su.
-func (ch *child) keepSessions() {
-	ch.job.members()
-	ch.job.sessions.keepForStop()
-	ch.shareSessions()
+// may end su, and signalled after it, because a session may have opened in between.
+func (ch *child) keepSessions() (signalled func()) {
+	keep := func() {
+		ch.job.members()
+		ch.job.sessions.keepForStop()
+		ch.shareSessions()
+	}
+	keep()
+	return keep
 }
 
 // followSessions searches the job periodically, until done is closed. A session outlasts one search

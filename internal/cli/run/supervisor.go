@@ -215,7 +215,8 @@ func (s *supervisor) terminate(left time.Duration) {
 		return
 	}
 	s.endedByUs = true
-	s.child.keepSessions()
+	signalled := s.child.keepSessions()
+	defer signalled()
 	untilKill := (left - s.grace/3).Round(time.Millisecond)
 	if s.termed != reachNone {
 		s.log.Printf("KILL in %v to the command, which has had TERM: %s", untilKill, s.reason(s.lock))
@@ -352,7 +353,8 @@ func (s *supervisor) forward(sig os.Signal) {
 		s.stalls.noteTerm()
 	}
 	if s.isStop(sig) || s.awaitsLeftovers() && s.stopsLeftovers(sig) {
-		s.child.keepSessions()
+		signalled := s.child.keepSessions()
+		defer signalled()
 		s.stopSignal, s.stoppedAt = sig, time.Now()
 		if s.awaitsLeftovers() {
 			return // enforce sends them TERM, which must not come twice

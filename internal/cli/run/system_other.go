@@ -69,7 +69,7 @@ func (ch *child) findStopped() (pid int) { return 0 }
 
 // setKillTime does nothing: there is no watcher.
 func (ch *child) setKillTime(time.Time) {}
-func (ch *child) keepSessions()         {}
+func (ch *child) keepSessions() func()  { return func() {} }
 func (ch *child) checkGroup()           {}
 
 // terminal does nothing on this system.
