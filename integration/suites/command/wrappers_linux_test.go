@@ -252,14 +252,26 @@ func TestAServerThatACleanUpStartsUnderSuLivesOn(t *testing.T) {
 
 func TestACleanUpUnderSuThatIsCutShortEndsWithTheLock(t *testing.T) {
 	t.Parallel()
-	// After TERM, su ends before the grace does.
-	for sig, flags := range map[syscall.Signal]string{syscall.SIGTERM: "--grace 6s", syscall.SIGKILL: withShortTTL} {
-		t.Run(sig.String(), func(t *testing.T) {
+	const timedOut = 124
+	for name, c := range map[string]struct {
+		flags string
+		code  int // the script's, once su has ended
+		end   func(wrappedJob, *probe)
+	}{
+		// su ends before the grace does.
+		"TERM": {"--grace 6s", cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGTERM) }},
+		"KILL": {withShortTTL, cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGKILL) }},
+		"a timeout kills su": {"--grace 1s", timedOut, func(j wrappedJob, work *probe) {
+			shell := &probe{pid: parentOf(j.t, work)}
+			require.NoError(j.t, syscall.Kill(parentOf(j.t, shell), syscall.SIGKILL))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// The shell ignores TERM, so su does not look interrupted.
-			j := stopForCleanUp(t, flags, `trap \"\" TERM; `+outlastASearch+"$P work stubborn; exit", cli.ExitFailed)
+			j := stopForCleanUp(t, c.flags, `trap \"\" TERM; `+outlastASearch+"$P work stubborn; exit", c.code)
 			work := j.next()
-			j.Signal(sig)
+			c.end(j, work)
 			j.requireGoneForNextOwner(work)
 		})
 	}

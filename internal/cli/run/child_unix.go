@@ -110,7 +110,7 @@ func (ch *child) relay(w *watcherProcess) childEvent {
 			ev = childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
 		}
 		if ev.Stage != commandRuns {
-			ch.settleSessions(ev)
+			ch.settleSessions(ev.Status)
 		}
 		if ev.Stage == jobEnded {
 			return ev

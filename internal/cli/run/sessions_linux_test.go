@@ -37,10 +37,19 @@ func TestAStopKeepsTheSessionsThatAreOpenAtItsSignal(t *testing.T) {
 	between := openSession(t)
 	signalled()
 	after := openSession(t)
-	ch.refreshSessions(time.Time{})
+	ch.job.members()
 	kept := map[session]bool{}
 	for s, last := range ch.job.sessions.seen {
 		kept[s] = last.kept
 	}
 	require.Equal(t, map[session]bool{before: true, between: true, after: false}, kept)
+}
+
+// Otherwise the watcher would wait for processes that redlock never ends.
+func TestTheWatcherDropsAnInterruptedSessionThatRedlockDoesNotKnow(t *testing.T) {
+	var watchers suSessions
+	its, redlocks := []session{{ID: 1}}, []session{{ID: 2}}
+	watchers.note(findings{began: time.Now().Add(-jobInterval), open: its, interrupted: its})
+	watchers.adopt(redlocks)
+	require.Equal(t, redlocks, watchers.list())
 }

@@ -16,10 +16,6 @@ import (
 // After TERM or Ctrl-C, su stays for two seconds.
 const sessionInterval = time.Second
 
-// keptFor is how long a kept session outlasts searches that find no process in it. A search can
-// miss one, and finds none once the watcher has exited.
-const keptFor = 2 * sessionInterval
-
 // session is a session with processes of a job.
 type session struct {
 	ID     int
@@ -84,17 +80,21 @@ func (s *suSessions) note(f findings) {
 
 // forgetBefore drops the sessions that no search has noted since t.
 func (s *suSessions) forgetBefore(t time.Time) {
+	s.forget(t, func(sighting) bool { return true })
+}
+
+// forgetUnkeptBefore is forgetBefore, but spares kept sessions: one search can miss their work.
+func (s *suSessions) forgetUnkeptBefore(t time.Time) {
+	s.forget(t, func(last sighting) bool { return !last.kept })
+}
+
+func (s *suSessions) forget(t time.Time, may func(sighting) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t.After(s.since) {
 		s.since = t
 	}
-	maps.DeleteFunc(s.seen, func(_ session, last sighting) bool {
-		if last.kept {
-			return t.Sub(last.at) > keptFor
-		}
-		return last.at.Before(t)
-	})
+	maps.DeleteFunc(s.seen, func(_ session, last sighting) bool { return last.at.Before(t) && may(last) })
 }
 
 // adopt gives the watcher the sessions that redlock knows, in place of its own.
@@ -158,7 +158,9 @@ func (ch *child) followSessions(done <-chan struct{}) {
 	for {
 		select {
 		case now := <-tick.C:
-			ch.refreshSessions(previous)
+			ch.job.members()
+			ch.job.sessions.forgetBefore(previous)
+			ch.shareSessions()
 			previous = now
 		case <-done:
 			return
@@ -167,21 +169,20 @@ func (ch *child) followSessions(done <-chan struct{}) {
 }
 
 // settleSessions decides, once the command has exited, whether a su that has just ended has left
-// work or daemons. If redlock has stopped the job, the exit status says nothing about a later su.
-func (ch *child) settleSessions(exit childEvent) {
-	switch sessions := ch.job.sessions; {
-	case exit.Unwatched, exit.Status.wasCutShort() && !sessions.isStopped():
+// work or daemons.
+func (ch *child) settleSessions(exit status) {
+	sessions := ch.job.sessions
+	// A script reports our own TERM after its clean-up, which says nothing about a su in there.
+	byUs := sessions.isStopped() && exit.exitCode() == cli.ExitSignal+int(unix.SIGTERM)
+	switch {
+	case exit.wasCutShort() && !byUs:
 		sessions.keep()
 	case !sessions.isKept() && len(sessions.list()) > 0:
-		ch.refreshSessions(time.Now())
+		now := time.Now()
+		ch.job.members()
+		sessions.forgetUnkeptBefore(now)
+		ch.shareSessions()
 	}
-}
-
-// refreshSessions searches the job, and drops the sessions that were last noted before since.
-func (ch *child) refreshSessions(since time.Time) {
-	ch.job.members()
-	ch.job.sessions.forgetBefore(since)
-	ch.shareSessions()
 }
 
 // shareSessions has the sessions sent to the watcher. It never blocks.
