@@ -216,7 +216,6 @@ func (s *supervisor) terminate(left time.Duration) {
 	}
 	s.endedByUs = true
 	signalled := s.child.keepSessions()
-	defer signalled()
 	untilKill := (left - s.grace/3).Round(time.Millisecond)
 	if s.termed != reachNone {
 		s.log.Printf("KILL in %v to the command, which has had TERM: %s", untilKill, s.reason(s.lock))
@@ -231,6 +230,7 @@ func (s *supervisor) terminate(left time.Duration) {
 		s.termed = reachCommand
 		s.reportSignalError(s.child.terminateCommand())
 	}
+	signalled() // soon, or it finds the su of a clean-up
 	s.stalls.noteTerm()
 	_ = s.child.wake() // a stopped process does not handle TERM
 }
