@@ -23,8 +23,9 @@ import (
 //
 // So start is read on our clock before the first request leaves (nodeRequest.Sending), and thus
 // before any node can have set the key. Only durations are compared, so the clocks need not agree
-// on the time of day. The drift allowance covers differences in their rates; see WithDrift. What
-// remains is TTL - elapsed - drift, and an acquire fails unless that is positive.
+// on the time of day. The drift allowance covers differences in their rates (see WithDrift), and
+// the tick by which a coarse clock may understate the elapsed time. What remains is
+// TTL - elapsed - drift, and an acquire fails unless that is positive.
 //
 // When a majority confirms a renewal, start moves to the moment the renewal was sent. WithMaxHold
 // can only end a lock earlier, so it can safely count from the grant instead.
@@ -60,7 +61,7 @@ func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 // smallestTTL returns the shortest TTL, in whole milliseconds, whose validity is at least a
 // millisecond.
 func smallestTTL(d clock.Drift) time.Duration {
-	need := time.Millisecond + d.Floor
+	need := time.Millisecond + d.Allowance(0)
 	ttl := time.Duration(math.Ceil(float64(need)/(1-d.Factor)/float64(time.Millisecond))) * time.Millisecond
 	for validity(d, ttl) < time.Millisecond { // the division above may have rounded down
 		ttl += time.Millisecond

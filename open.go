@@ -141,7 +141,7 @@ func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := start(nodes, o, need, clock.New())
+	p := start(nodes, o, need, o.clock)
 	p.register(nodes, reason.Caller(1))
 	return p, nil
 }

@@ -88,7 +88,7 @@ type NodeStats struct {
 // ClockStats compares a node's clock with this machine's, based on recent readings.
 type ClockStats struct {
 	Offset    time.Duration // how far the node is ahead of this machine's wall clock
-	Bound     time.Duration // maximum error of Offset: half a round trip
+	Bound     time.Duration // maximum error of Offset: half a round trip, and more on a coarse clock
 	Rate      float64       // how much faster the node's clock runs: 0.01 is 1 %
 	RateBound float64       // maximum error of Rate; 0 until Rate is known
 }

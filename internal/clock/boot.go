@@ -10,6 +10,10 @@ import (
 // bootIsSet says whether somebody may set the clock that counts suspension.
 const bootIsSet = false
 
+// systemTick is 0, because Go asks a hardware counter for each reading: through
+// clock_gettime(CLOCK_MONOTONIC) on Linux, and mach_absolute_time on macOS.
+const systemTick = 0
+
 // newBootClock returns a clock that counts from now and includes time spent suspended.
 func newBootClock() func() time.Duration {
 	epoch := time.Now()

@@ -75,10 +75,11 @@ func Machine() time.Duration {
 
 // Clock reads instants. Make one with New.
 type Clock struct {
-	epoch    time.Time
+	mono     func() time.Duration // the monotonic clock, since the epoch
 	boot     func() time.Duration // the clock that counts suspension, since the epoch
 	missed   *atomic.Int64        // what both clocks have missed, by most of the nodes' clocks
 	wall     func() time.Time
+	tick     time.Duration
 	settable bool // boot is the wall clock; never so with a simulated Source
 
 	corrections *corrections
@@ -90,8 +91,10 @@ type corrections struct {
 	sum time.Duration
 }
 
-// Source is where a Clock has its time from, other than the monotonic clock.
+// Source is where a Clock has its time from.
 type Source struct {
+	// Mono is the monotonic clock: the time since the Clock was made; nil: Go's.
+	Mono func() time.Duration
 	// Boot is the clock that runs on while the machine is suspended: the time since the Clock was
 	// made. It may block, as a process does that is frozen, where its caller holds no mutex.
 	Boot func() time.Duration
@@ -100,6 +103,8 @@ type Source struct {
 	Missed *atomic.Int64
 	// Wall is the machine's time of day; nil: time.Now.
 	Wall func() time.Time
+	// Tick is by how much a reading of any of these clocks may lag behind the true time.
+	Tick time.Duration
 }
 
 // Simulate, where it is not nil, gives the next Clock its source; set it right before, in one
@@ -111,7 +116,7 @@ func New() Clock {
 	if Simulate != nil {
 		return From(Simulate())
 	}
-	c := From(Source{Boot: newBootClock(), Missed: new(atomic.Int64)})
+	c := From(Source{Boot: newBootClock(), Missed: new(atomic.Int64), Tick: systemTick})
 	c.settable = bootIsSet
 	return c
 }
@@ -121,7 +126,10 @@ func From(s Source) Clock {
 	if s.Wall == nil {
 		s.Wall = time.Now
 	}
-	return Clock{epoch: time.Now(), boot: s.Boot, missed: s.Missed, wall: s.Wall, corrections: new(corrections)}
+	if epoch := time.Now(); s.Mono == nil {
+		s.Mono = func() time.Duration { return time.Since(epoch) }
+	}
+	return Clock{mono: s.Mono, boot: s.Boot, missed: s.Missed, wall: s.Wall, tick: s.Tick, corrections: new(corrections)}
 }
 
 // Now reads both clocks. What decides over ownership asks it.
@@ -130,7 +138,11 @@ func (c Clock) Now() Instant {
 }
 
 // Mono is the cheap half of Now, for what only paces us: timeouts, pauses, probes.
-func (c Clock) Mono() Mono { return Mono(time.Since(c.epoch) + c.Missed()) }
+func (c Clock) Mono() Mono { return Mono(c.mono() + c.Missed()) }
+
+// Tick is by how much a reading may lag behind the true time. So the time between two readings may
+// be that much longer or shorter than it seems.
+func (c Clock) Tick() time.Duration { return c.tick }
 
 // Wall is the machine's time of day. It may be wrong by any amount, so safety never rests on it
 // alone.
@@ -166,19 +178,19 @@ func (c Clock) Corrected() time.Duration {
 func (c Clock) Missed() time.Duration { return time.Duration(c.missed.Load()) }
 
 // Drift is what two clocks may differ by over an interval: a share of it, plus a floor for the
-// servers' milliseconds.
+// servers' milliseconds, plus the tick of the clock on which we measure the interval.
 type Drift struct {
-	Factor float64
-	Floor  time.Duration
+	Factor      float64
+	Floor, Tick time.Duration
 }
 
 // Allowance is the time taken off an interval, rounded up; never more than the largest duration.
 func (d Drift) Allowance(interval time.Duration) time.Duration {
-	share := math.Ceil(float64(interval) * d.Factor)
-	if share >= float64(math.MaxInt64-d.Floor) {
+	share, fixed := math.Ceil(float64(interval)*d.Factor), d.Floor+d.Tick
+	if share >= float64(math.MaxInt64-fixed) {
 		return math.MaxInt64
 	}
-	return time.Duration(share) + d.Floor
+	return time.Duration(share) + fixed
 }
 
 // Stretch is how long to wait by our clock for an interval to be over by everybody's; Forever at

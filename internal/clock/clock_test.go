@@ -23,9 +23,9 @@ func TestElapsedTakesTheClockThatSawMore(t *testing.T) {
 }
 
 func TestStretchNeverOverflows(t *testing.T) {
-	d := Drift{0.01, 2 * time.Millisecond}
+	d := Drift{Factor: 0.01, Floor: 2 * time.Millisecond}
 	require.Equal(t, 45*time.Second+452*time.Millisecond, d.Stretch(45*time.Second))
 	require.Equal(t, Forever, d.Stretch(Forever))
 	require.Equal(t, Forever, d.Stretch(1<<63-1))
-	require.Equal(t, Forever, Drift{0.01, 1<<63 - 1}.Stretch(time.Second))
+	require.Equal(t, Forever, Drift{Factor: 0.01, Floor: 1<<63 - 1}.Stretch(time.Second))
 }

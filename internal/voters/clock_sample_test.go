@@ -79,9 +79,9 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 }
 
 func TestARateNeedsTimeToShow(t *testing.T) {
-	_, _, ok := measureRate(reading(0, 0, 0), reading(ms(900), 0, 0))
+	_, _, ok := measureRate(reading(0, 0, 0), reading(ms(900), 0, 0), 0)
 	require.False(t, ok)
-	share, bound, ok := measureRate(reading(0, ms(2), 0), reading(10*time.Second, ms(2), ms(800)))
+	share, bound, ok := measureRate(reading(0, ms(2), 0), reading(10*time.Second, ms(2), ms(800)), 0)
 	require.True(t, ok)
 	require.InDelta(t, 0.08, share, 1e-9)
 	require.InDelta(t, 0.0002, bound, 1e-9)

@@ -8,7 +8,7 @@ import "time"
 // ClockStats is a server's clock as it was last compared with this machine's.
 type ClockStats struct {
 	Offset    time.Duration // how far it is ahead of this machine's wall clock
-	Bound     time.Duration // by how much Offset may be wrong: half a round trip
+	Bound     time.Duration // by how much Offset may be wrong
 	Rate      float64       // how much faster than ours it runs, as a share: 0.01 is 1 %
 	RateBound float64       // by how much Rate may be wrong; 0 until Rate is known
 }
@@ -32,9 +32,9 @@ func (t *clockTracker) lastStats() ClockStats {
 // updateStats stores the clock's offset by a new reading, and its rate since an earlier one. If
 // that is too recent, the last rate stays.
 func (t *clockTracker) updateStats(s ClockSample) {
-	c := t.lastStats()
-	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.roundTrip()/2, s.roundTrip()/2
-	if share, bound, ok := measureRate(t.readings.oldest(min(t.judge.cfg.Guard, rateWindow)), s); ok {
+	c, tick := t.lastStats(), t.judge.cfg.Drift.Tick
+	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.roundTrip()/2, s.errorBound(tick)
+	if share, bound, ok := measureRate(t.readings.oldest(min(t.judge.cfg.Guard, rateWindow)), s, tick); ok {
 		c.Rate, c.RateBound = share, bound
 	}
 	t.stats.Store(&c)
