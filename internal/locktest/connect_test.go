@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -57,23 +56,6 @@ func TestTheFirstTryLockWaitsForConnectionsThatTakeTheirTime(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestAMinorityThatHangsInConnectingHoldsUpNobody(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		markFounded(t, ps, nil)
-		p := dialedBy(t, ps, func(i int) redis.Options {
-			if i < 2 {
-				return redis.Options{Dialer: slowDialer(ps[i], time.Hour)}
-			}
-			return redis.Options{}
-		})
-		start := time.Now()
-		for range 100 {
-			require.NoError(t, mustLock(t, p).Unlock(bg))
-		}
-		require.Less(t, time.Since(start), 10*time.Millisecond)
-	})
 }
 
 func TestAMajorityThatHangsInConnectingEndsWithTheDialTimeoutOrTheCtx(t *testing.T) {
@@ -126,23 +108,6 @@ func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 		time.Sleep(defaultNodeTimeout + 50*time.Millisecond)
 		mustTryLock(t, p, "b")
 	})
-}
-
-func TestAFrozenServerGetsFewConnectionsAndIsBackAtOnce(t *testing.T) {
-	for name, opts := range map[string][]Option{"guarded": nil, "best effort": {WithBestEffort()}} {
-		runOnPeers(t, name, 1, func(t *testing.T, ps Peers) {
-			p := warmPool(t, ps, opts...)
-			before := dials(ps)
-			ps.freeze()
-			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-				requireNoQuorum(t, p, "a")
-			}
-			require.LessOrEqual(t, dials(ps)-before, 5, "a storm of connections")
-			ps.thaw()
-			synctest.Wait()
-			mustTryLock(t, p, "a")
-		})
-	}
 }
 
 func TestDialsThatDoNotConnectAreRepeatedEachNodeTimeout(t *testing.T) {

@@ -22,6 +22,7 @@
 // Each entry has a fault, what the caller sees of it, and one test, whose neighbours cover the
 // variants. Tests that need real servers, a database or the command are in other packages.
 //
+//   - Any outage, of any length: calls keep their time limits (TestEveryOutageKeepsEveryLimit).
 //   - A minority hangs: no effect (TestAHungMinorityCostsNothing).
 //   - A majority stalls for less than 3 s: calls wait (TestAStallOfNeededNodesFailsNoCall).
 //   - A server stalls under a fleet with TLS: it recovers (TestAFleetLetsAStalledServerRecover).

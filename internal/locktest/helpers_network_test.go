@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,6 +144,7 @@ const (
 	passes       netFault = iota
 	dropsPackets          // a SYN is lost
 	hasNoDNS
+	portClosed
 	hangsUp  // as a sidecar does without its server
 	swallows // a proxy accepts, and passes nothing on
 )
@@ -151,6 +153,7 @@ const (
 type uplink struct {
 	fault    atomic.Int32
 	lookup   atomic.Int64 // how long DNS takes; 0 if dials do not ask it
+	dials    atomic.Int32
 	accepted atomic.Int32 // TCP connections, each of which would cost a TLS handshake
 }
 
@@ -165,6 +168,7 @@ func (w *uplink) setFor(f netFault, d time.Duration) {
 
 func (w *uplink) to(dial target) target {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		w.dials.Add(1)
 		if takes := time.Duration(w.lookup.Load()); takes > 0 {
 			if err := peer.Resolve(ctx, takes); err != nil {
 				return nil, err
@@ -174,6 +178,8 @@ func (w *uplink) to(dial target) target {
 		switch fault {
 		case dropsPackets:
 			return peer.LoseSYN(ctx, network, addr)
+		case portClosed:
+			return nil, peer.Connect(ctx, func() error { return syscall.ECONNREFUSED })
 		case hasNoDNS:
 			return nil, &net.DNSError{Err: "server misbehaving", Name: addr}
 		}

@@ -31,6 +31,7 @@ type Faulty struct {
 	conns   map[net.Conn]struct{}
 	gone    int           // the first gone connections get no answers, see Vanish
 	gate    chan struct{} // closed: commands run; replaced while frozen
+	pause   *pause        // nil unless clients are paused
 	stopped chan struct{}
 }
 
@@ -118,9 +119,11 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		at   time.Time
 	}
 	jobs, out := newFifo[job](), newFifo[[]byte]() // out: replies and messages, in order
+	hungUp := make(chan struct{})
 	go func() {
 		// Read commands; they are executed even if the connection is closed meanwhile.
 		defer jobs.close()
+		defer close(hungUp)
 		r := bufio.NewReader(server)
 		for {
 			args, err := resp.ReadCommand(r)
@@ -141,7 +144,7 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	go func() {
 		open := true
 		session := Session{Push: out.put}
-		for j, ok := jobs.take(); ok && p.ready(j.at, number); j, ok = jobs.take() {
+		for j, ok := jobs.take(); ok && p.ready(j.at, number) && p.awaitUnpause(j.args[0], hungUp); j, ok = jobs.take() {
 			if (j.args[0] == "subscribe" || j.args[0] == "ssubscribe") && p.isDeaf() {
 				continue
 			}
