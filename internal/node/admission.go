@@ -28,7 +28,6 @@ func (a *admission) skip(why error) {
 	}
 	a.link.enter(skipped)
 	a.health.timeouts.Add(1)
-	a.health.wasSilent = true
 	unsent := a.refuseRequests(why)
 	a.sender.abandonInFlight(why)
 	a.sender.failUnsent(unsent, why)

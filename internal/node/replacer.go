@@ -51,6 +51,9 @@ func (r *replacer) plan(oldest *batch, now clock.Mono) {
 		return
 	}
 	silentSince := max(oldest.asked.Mono, r.sender.lastHeard)
+	if r.sender.unproven { // or an overdue renewal would have a paused server dialled in a loop
+		silentSince = max(silentSince, r.lookups.ended)
+	}
 	if due := max(silentSince.Add(r.after), r.backoff.Due(now)); due > now {
 		r.due = due
 		return
