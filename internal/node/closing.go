@@ -19,9 +19,6 @@ func (n *Node) Abort() {
 	n.Wake()
 }
 
-// Done is closed when Run has ended.
-func (n *Node) Done() <-chan struct{} { return n.ended }
-
 // closeBy returns when the node gives up; clock.Never unless it is closing. After an answer that
 // was worth waiting for, the requests behind it get their time.
 func (n *Node) closeBy(st status) clock.Mono {

@@ -96,7 +96,7 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	go n.Run()
 	t.Cleanup(func() {
 		n.Close(n.clock.Mono().Add(2 * timeout))
-		<-n.Done()
+		<-n.ended
 	})
 	return n
 }
@@ -190,7 +190,7 @@ func TestADownNodeGetsNoRequests(t *testing.T) {
 		require.Equal(t, 1, n.Counts().UndoPending)
 		time.Sleep(10 * time.Second)
 		p.SetBlackHole(false)
-		time.Sleep(n.DialTimeout()) // the black hole has swallowed a dial
+		time.Sleep(n.dialer.Timeout()) // the black hole has swallowed a dial
 		require.Zero(t, n.Counts().UndoPending)
 		require.Equal(t, 1, p.Count("release"))
 		n.ask(v, protocol.Acquire, "k", "t")

@@ -40,7 +40,7 @@ func NewSet(targets []target.Target, vs *voters.Voters, events Events) *Set {
 	for _, t := range targets {
 		n := shared.Add(t.Route)
 		s.All, s.Fences.Clocks = append(s.All, n), append(s.Fences.Clocks, n)
-		s.DialTimeout = max(s.DialTimeout, n.DialTimeout())
+		s.DialTimeout = max(s.DialTimeout, n.dialer.Timeout())
 	}
 	return s
 }
@@ -159,7 +159,7 @@ func (s *Set) Close(ctx context.Context, giveUp clock.Mono) Unconfirmed {
 	})
 	defer stop()
 	for _, n := range s.All {
-		<-n.Done()
+		<-n.ended
 	}
 	return s.unconfirmed()
 }
