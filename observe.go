@@ -54,7 +54,9 @@ type Observer struct {
 	// Released is called when Unlock, Close or Handoff gives up a lock. Err matches ErrNotReleased
 	// if too few nodes confirmed the release.
 	Released func(Event)
-	NodeLost func(Event) // a node stopped answering, and has no vote until it is back
+	// NodeLost is called when a node stops answering. It has no vote until it is back. A second
+	// call in the same outage says that the cause is now a refused login or certificate.
+	NodeLost func(Event)
 	NodeBack func(Event) // a node answers again, or accepts connections after a Warning
 	// VoteLost is called when a node has no vote: it restarted, failed over, lost its data, refuses
 	// writes, or must not vote at all. Err says which.

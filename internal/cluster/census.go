@@ -232,7 +232,7 @@ func (c *census) witnesses(since time.Duration, slot int, id string) map[string]
 func (c *census) silence() error {
 	for _, s := range c.seeds {
 		if s.err != nil {
-			return reason.Format("the cluster's servers cannot be asked for its master: %s: %v", s.addr, s.err)
+			return reason.Because(s.err, reason.Format("the cluster's servers cannot be asked for its master: %s: %v", s.addr, s.err))
 		}
 	}
 	return reason.Text("the cluster's servers cannot be asked for its master")

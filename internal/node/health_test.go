@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,15 +16,18 @@ type outages struct {
 func (o *outages) NodeLost(string, error) { o.log += "-" }
 func (o *outages) NodeBack(string)        { o.log += "+" }
 
-func TestEachOutageIsReportedOnce(t *testing.T) {
-	for tries, want := range map[string]string{"++": "", "---": "-", "+--++-": "-+-"} {
+func TestAnOutageIsReportedOnceAndAgainForARejection(t *testing.T) {
+	for tries, want := range map[string]string{"++": "", "---": "-", "+--++-": "-+-", "-!!-!+": "--+", "!-!+-!": "-+--"} {
 		var got outages
 		h := health{events: &got}
 		for _, try := range tries {
-			if try == '+' {
+			switch try {
+			case '+':
 				h.reportBack()
-			} else {
+			case '-':
 				h.reportLost(errDown)
+			case '!':
+				h.reportLost(reason.Server("WRONGPASS invalid username-password pair"))
 			}
 		}
 		require.Equal(t, want, got.log, tries)

@@ -77,7 +77,7 @@ type Waiters interface {
 // Events is told what an operator should know about a node. Its methods must neither block nor call
 // the node.
 type Events interface {
-	NodeLost(name string, why error) // it does not answer any more
+	NodeLost(name string, why error) // it does not answer any more, or now refuses our login
 	// NodeBack says that the node answers again, or takes new connections again.
 	NodeBack(name string)
 	NoNewConnections(name string, why error)         // only its present connection works

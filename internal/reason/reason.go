@@ -72,11 +72,15 @@ func (s Server) Error() string { return string(s) }
 // RedisError makes it a redis.Error.
 func (Server) RedisError() {}
 
-// Of makes any error safe to show as a node's reason. What a server said keeps its type; everything
-// else becomes text, so that a timeout of the connection never looks like one of the caller's.
+// Of makes any error safe to show as a node's reason. What a server said keeps its type, and so
+// does Rejected. Everything else becomes text, so that a timeout of the connection never looks like
+// one of the caller's.
 func Of(err error) error {
 	if err == nil {
 		return Unexpected
+	}
+	if rejected, ok := err.(Rejected); ok {
+		return rejected
 	}
 	var server redis.Error
 	if errors.As(err, &server) && !errors.Is(err, redis.Nil) {
@@ -104,7 +108,7 @@ func WithoutSecrets(err error, secrets ...string) error {
 	case IsHangUp(err):
 		return HungUp(clean)
 	}
-	return Text(clean)
+	return Because(err, Text(clean))
 }
 
 // longSecret is the length from which a secret is no part of another word by chance.

@@ -80,7 +80,7 @@ func ExplainTLS(err error) error {
 	default:
 		return nil
 	}
-	return Format("%v: %s", err, advice)
+	return Rejected(Format("%v: %s", err, advice))
 }
 
 // isAlert goes by the text, because crypto/tls returns an AlertError only over QUIC.

@@ -177,6 +177,9 @@ func (g *group) failure(p poll, haveAnswered bool) error {
 	if slices.ContainsFunc(p, func(v view) bool { return reason.IsHangUp(v.err) }) {
 		return reason.HungUp(err)
 	}
+	if slices.ContainsFunc(p, func(v view) bool { return reason.IsRejection(v.err) }) {
+		return reason.Rejected(err)
+	}
 	return err
 }
 
