@@ -22,12 +22,15 @@
 //  1. A round waits for a late node only while that is needed, and then for 3 s or a quarter of the
 //     TTL. So a short stall fails no call, and a minority sets no pace (lateness).
 //  2. A late answer costs no connection. A node that can be spared is skipped until it answers
-//     in time. Its connection is closed only when an answer is outstanding for 3 s (link).
+//     in time. Its connection is closed only when an answer is outstanding for 3 s (link). The next
+//     one is unproven until it has answered a call of a script, which a pause of writes holds up
+//     although handshakes succeed. Until then the node stays skipped, even if it is needed.
 //  3. One replacement is dialled beside a silent connection, which a NAT may have forgotten: after
 //     0.5 to 1 s, sooner for a short TTL, and only if a request wants a needed node. Whichever
 //     answers first is used. Then there is none for 10 s, unless the network was at fault: the new
 //     one was used, or its handshake was prompt and the old one has caught up. The exceptions of
-//     rule 4 apply, too. A lookup may serve as a replacement (replacer).
+//     rule 4 apply, too. A lookup may serve as a replacement (replacer). A replacement is
+//     unproven, too, and gives way only to another server: no request begins its wait a third time.
 //  4. A dial that may have reached the server is neither abandoned nor doubled (package dial).
 //     After a failure the pause grows randomly to 2 s, unless the dial has cost no server a
 //     handshake. While a renewal is overdue, no pause is longer than 250 ms (dial.Backoff).
