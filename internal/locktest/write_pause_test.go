@@ -50,10 +50,10 @@ func TestAServerThatIsSlowToConnectGetsNoFurtherDialsForItsSilence(t *testing.T)
 		z.point(0, delayed(time.Second, ps[0].Dial))
 		ps[0].Pause(peer.PauseWrites)
 		before := dials(ps)
-		for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 			requireNoQuorum(t, p, "a")
 		}
-		require.LessOrEqual(t, dials(ps)-before, 30, "a storm")
+		require.LessOrEqual(t, dials(ps)-before, 55, "a storm") // about 42, some of them at random
 	})
 }
 
