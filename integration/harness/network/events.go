@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Event is something that a network does to its clients.
+// Event is something that a network or a server does to its clients.
 type Event struct {
 	Name string
 
@@ -16,10 +16,15 @@ type Event struct {
 	needs  func(Setup) bool // nil: any will do
 	random bool             // chance decides which pools it hits
 	outage bool             // it leaves pools with no majority for longer than either library waits
+
+	// OfServers marks an outage of a set-up's faulty servers. Only our library meets it.
+	OfServers bool
 }
 
 // Fits returns whether the event can happen to a set-up.
-func (e Event) Fits(s Setup) bool { return e.needs == nil || e.needs(s) }
+func (e Event) Fits(s Setup) bool {
+	return e.OfServers == (s.Faulty > 0) && (e.needs == nil || e.needs(s))
+}
 
 // Which packets are lost. In a split, even pools lose a majority, and odd ones the other server.
 const (

@@ -70,6 +70,18 @@ func (f firewall) dials() (n [2]int) {
 	return n
 }
 
+// dialsByAddress returns how many connections were begun to each address since the last forget.
+func (f firewall) dialsByAddress() map[string]int {
+	dials := map[string]int{}
+	known := command(f.t, "", "nft", "list", "set", "ip", "network", "known")
+	for _, word := range strings.Fields(known) {
+		if strings.HasPrefix(word, "127.") {
+			dials[word]++
+		}
+	}
+	return dials
+}
+
 func (f firewall) count(counter string) (packets int) {
 	out := command(f.t, "", "nft", "list", "counter", "ip", "network", counter)
 	_, value, _ := strings.Cut(out, "packets")

@@ -5,6 +5,8 @@
 //
 // Each case has a network namespace of its own, which contains its servers, its DNS server and its
 // clients. Both libraries use the same servers at the same time, and make the same calls.
+//
+// In an outage of servers, such as a pause of writes, our pools run alone and each call is timed.
 package network
 
 import (
@@ -31,6 +33,8 @@ type Cost struct {
 	New     []Calls // by pool, of those that were opened during it for one call
 	Lost    int     // locks that ended before their Unlock
 	Dials   int     // TCP connections that were begun, whether or not a packet arrived
+
+	Outage *OutageCost // nil unless the event is an outage of servers
 }
 
 // Play lets an event happen to a set-up. It needs a test of its own, which it runs again in a child
@@ -39,7 +43,9 @@ func Play(t *testing.T, setup Setup, e Event) Result {
 	return inNamespace(t, func() Result {
 		s := startSite(t, setup)
 		costs := e.play(t, s)
-		require.Positive(t, s.firewall.count(dropped)+s.dns.ignoredQueries(), "the event had no effect")
+		if !e.OfServers { // such an outage drops no packet; its effect shows in the nodes' votes
+			require.Positive(t, s.firewall.count(dropped)+s.dns.ignoredQueries(), "the event had no effect")
+		}
 		return Result{costs[0], costs[1], s.delay}
 	})
 }

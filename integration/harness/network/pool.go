@@ -22,12 +22,13 @@ import (
 // callLimit is the deadline of each TryLock. Both libraries have shorter timeouts of their own.
 const callLimit = 10 * time.Second
 
-// Calls counts TryLock calls for resources that nobody else has or is taking.
+// Calls counts TryLock calls for resources that nobody else has or is taking. In an outage of
+// servers, it counts the other calls too.
 type Calls struct {
 	Made    int
 	Failed  int           // with any error but a refusal
 	Refused int           // falsely: they were told that somebody has the resource
-	Slowest time.Duration // until TryLock returned
+	Slowest time.Duration // until the call returned
 	Example string        // of an error
 }
 
@@ -81,15 +82,23 @@ func open(library worker.Library, urls []string, rec *redlocktest.Recorder) (*po
 func (p *pool) lock(began time.Time, resource string, work func()) Calls {
 	ctx, cancel := context.WithDeadline(context.Background(), began.Add(callLimit))
 	defer cancel()
-	c, granted := Calls{Made: 1}, false
+	var granted Calls
 	err := p.try(ctx, resource, func() {
-		c.Slowest, granted = time.Since(began), true
+		granted = ended(began, nil)
 		work()
 	})
-	if granted {
+	if granted.Made > 0 {
+		return granted
+	}
+	return ended(began, err)
+}
+
+// ended describes one call that returns now.
+func ended(began time.Time, err error) Calls {
+	c := Calls{Made: 1, Slowest: time.Since(began)}
+	if err == nil {
 		return c
 	}
-	c.Slowest = time.Since(began)
 	c.Example = fmt.Sprintf("after %v: %v", c.Slowest.Round(time.Millisecond), err)
 	if _, taken := errors.AsType[*redsync.ErrTaken](err); taken || errors.Is(err, redlock.ErrHeld) {
 		c.Refused++

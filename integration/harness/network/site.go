@@ -31,20 +31,31 @@ const (
 type Setup struct {
 	Servers     int
 	TLS, ByName bool
+	Faulty      int // how many servers an outage hits, from the first; 0 for faults of the network
+	BestEffort  bool
 }
 
-// Setups returns all combinations, with one server and with three.
+// Setups returns all combinations with one server and with three, and then those for outages.
 func Setups() (all []Setup) {
 	for _, n := range []int{1, 3} {
 		for _, tls := range []bool{false, true} {
-			all = append(all, Setup{n, tls, false}, Setup{n, tls, true})
+			all = append(all, Setup{Servers: n, TLS: tls}, Setup{Servers: n, TLS: tls, ByName: true})
 		}
 	}
-	return all
+	return append(all,
+		Setup{Servers: 1, Faulty: 1}, Setup{Servers: 1, Faulty: 1, BestEffort: true},
+		Setup{Servers: 3, Faulty: 2}, Setup{Servers: 3, Faulty: 1},
+		Setup{Servers: 5, Faulty: 5}, Setup{Servers: 5, Faulty: 5, BestEffort: true})
 }
 
-// String returns a name such as 3-tls-name.
+// String returns a name such as 3-tls-name, or 2-of-3 for two faulty servers of three.
 func (s Setup) String() string {
+	if s.BestEffort {
+		return fmt.Sprint(s.Faulty, "-of-", s.Servers, "-best-effort")
+	}
+	if s.Faulty > 0 {
+		return fmt.Sprint(s.Faulty, "-of-", s.Servers)
+	}
 	transport, spelling := "plain", "address"
 	if s.TLS {
 		transport = "tls"
@@ -81,7 +92,9 @@ func startSite(t *testing.T, setup Setup) *site {
 		require.NoError(t, err)
 		s.ports, s.clients = append(s.ports, port), append(s.clients, server.Client())
 	}
-	redlocktest.Init(t, s.clients...)
+	if !setup.BestEffort {
+		redlocktest.Init(t, s.clients...)
+	}
 	return s
 }
 
@@ -89,7 +102,7 @@ func startSite(t *testing.T, setup Setup) *site {
 // name in a process, whereas each pool here stands for a process.
 func (s *site) urls(lib, pool int) (urls []string) {
 	for i, port := range s.ports {
-		host := fmt.Sprintf("127.%d.%d.%d", firstNet+lib, pool, i+1)
+		host := address(lib, pool, i)
 		if s.ByName {
 			host += domain
 		}
@@ -100,6 +113,10 @@ func (s *site) urls(lib, pool int) (urls []string) {
 		urls = append(urls, url)
 	}
 	return urls
+}
+
+func address(lib, pool, server int) string {
+	return fmt.Sprintf("127.%d.%d.%d", firstNet+lib, pool, server+1)
 }
 
 // drop loses the packets that match, between two times of the event. It returns at the second.

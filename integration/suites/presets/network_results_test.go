@@ -19,15 +19,24 @@ type networkResult struct {
 	setup network.Setup
 }
 
+func (r *networkResult) ofServers() bool { return r.Ours.Outage != nil }
+
 var networkColumns = []string{
-	"failed calls: running pools", "new pools", "false refusals", "locks lost", "dials",
+	"failed calls: running pools", "new pools", "false refusals", "locks lost", "dials", "slowest call",
 }
 
 // networkTable has two rows for each event and number of servers, summed over their set-ups.
+// An outage of servers has one row for each set-up, and none for redsync.
 func networkTable(results []*networkResult) string {
 	rows := [][]string{append([]string{"event", "servers", "library"}, networkColumns...)}
 	for len(results) > 0 {
 		first, n := results[0], 1
+		if first.ofServers() {
+			rows = append(rows,
+				append([]string{first.event, first.setup.String(), "redlock"}, costCells(first.Ours)...))
+			results = results[1:]
+			continue
+		}
 		for n < len(results) && results[n].event == first.event &&
 			results[n].setup.Servers == first.setup.Servers {
 			n++
@@ -41,7 +50,29 @@ func networkTable(results []*networkResult) string {
 	return markdown.Table(rows)
 }
 
+// networkSentence leaves the outages of servers out of the comparison, since redsync meets none.
 func networkSentence(results []*networkResult) string {
+	var compared, outages []*networkResult
+	for _, r := range results {
+		if r.ofServers() {
+			outages = append(outages, r)
+		} else {
+			compared = append(compared, r)
+		}
+	}
+	var sentences []string
+	if len(compared) > 0 {
+		sentences = append(sentences, comparisonSentence(compared))
+	}
+	if len(outages) > 0 {
+		ours, _ := networkTotals(outages)
+		sentences = append(sentences, fmt.Sprintf("In %d cases of paused servers or broken proxies, "+
+			"without redsync, all %d calls kept their time limits.", len(outages), allCalls(ours).Made))
+	}
+	return strings.Join(sentences, " ")
+}
+
+func comparisonSentence(results []*networkResult) string {
 	describe := func(c network.Cost) string {
 		calls := allCalls(c)
 		return fmt.Sprintf("%d of %d calls failed, %d refusals were false, and %d held locks were lost, "+
@@ -60,11 +91,14 @@ func (r *networkResult) String() string {
 		for i, cell := range costCells(c) {
 			fmt.Fprintf(&text, " %s %s;", networkColumns[i], cell)
 		}
-		fmt.Fprint(&text, " slowest call ", allCalls(c).Slowest.Round(time.Millisecond))
 	}
 	fmt.Fprint(&text, "the machine has delayed the timetable by up to ", r.Delay.Round(time.Millisecond))
 	line("redlock", r.Ours)
-	line("redsync", r.Redsync)
+	if r.ofServers() {
+		fmt.Fprint(&text, r.Ours.Outage)
+	} else {
+		line("redsync", r.Redsync)
+	}
 	for _, pools := range [][]network.Calls{r.Ours.Running, r.Ours.New} {
 		if example := network.Sum(pools...).Example; example != "" {
 			fmt.Fprint(&text, "\none of our errors, ", example)
@@ -91,7 +125,8 @@ func costCells(c network.Cost) []string {
 		return fmt.Sprintf("%d of %d", sum.Failed, sum.Made)
 	}
 	return []string{failed(c.Running), failed(c.New),
-		fmt.Sprint(allCalls(c).Refused), fmt.Sprint(c.Lost), fmt.Sprint(c.Dials)}
+		fmt.Sprint(allCalls(c).Refused), fmt.Sprint(c.Lost), fmt.Sprint(c.Dials),
+		fmt.Sprintf("%.1f s", allCalls(c).Slowest.Seconds())}
 }
 
 func allCalls(c network.Cost) network.Calls {

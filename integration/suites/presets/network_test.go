@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// casesAtOnce keeps the run within five minutes, and two cores less than half busy.
+// casesAtOnce keeps the run within six minutes, and two cores less than half busy.
 const casesAtOnce = 14
 
 // networkEvent is an event, and what it may cost us.
@@ -28,10 +28,16 @@ var networkEvents = []networkEvent{
 	{Event: network.Stopped, promise: atMostOneCallFails},
 	{Event: network.Loss(5), promise: newPoolsSeldomWaitForTheResolver},
 	{Event: network.Loss(20)},
+	{Event: network.PausedProgram, promise: poolsDialSeldom},
+	{Event: network.PausedPayments, promise: poolsDialSeldom},
 	{Event: network.Split},
 	{Event: network.CutOne, promise: noCallFails},
 	{Event: network.Flapping, promise: runningPoolsOnThreeServersFailNoCall},
 	{Event: network.Forgetting},
+	{Event: network.PauseWrites, promise: poolsDialSeldom},
+	{Event: network.PauseAll, promise: poolsDialSeldom},
+	{Event: network.ProxySwallows},
+	{Event: network.ProxyHangsUp},
 	{Event: network.SilentDNS, promise: poolsConnectAfterOneLookup},
 	{Event: network.CutAll},
 	{Event: network.LostQuery, promise: newPoolsLockWithinASecond},
@@ -76,10 +82,14 @@ func TestBadNetworksCostNoMoreThanWithRedsync(t *testing.T) {
 func (e networkEvent) judge(t *testing.T, r *networkResult) {
 	t.Log(r)
 	assert.Zero(t, allCalls(r.Ours).Refused, "false refusals")
-	assert.LessOrEqual(t, r.Ours.Lost, r.Redsync.Lost, "lost locks")
-	manual, err := os.ReadFile("../../../docs/performance.md")
-	require.NoError(t, err)
-	assert.NoError(t, e.CompareCalls(r.Result, string(manual)))
+	if e.OfServers {
+		outageKeepsTheLimits(t, r.setup, r.Ours)
+	} else {
+		assert.LessOrEqual(t, r.Ours.Lost, r.Redsync.Lost, "lost locks")
+		manual, err := os.ReadFile("../../../docs/performance.md")
+		require.NoError(t, err)
+		assert.NoError(t, e.CompareCalls(r.Result, string(manual)))
+	}
 	if e.promise != nil {
 		e.promise(t, r.setup, r.Ours)
 	}
