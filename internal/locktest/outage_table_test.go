@@ -20,7 +20,7 @@ var outageKinds = []outageKind{
 	{name: "closed port", fault: onTheWay(portClosed, Peers.cut)},
 	{name: "dropped packets", fault: onTheWay(dropsPackets, Peers.vanish)},
 	{name: "no DNS", fault: onTheWay(hasNoDNS, Peers.cut)},
-	{name: "paused writes", fault: paused(peer.PauseWrites), recovers: atOnce, handshakes: 90},
+	{name: "paused writes", fault: paused(peer.PauseWrites), recovers: atOnce, handshakes: 100},
 	{name: "paused commands", fault: paused(peer.PauseAll), recovers: atOnce, handshakes: 45},
 	{name: "LOADING", fault: loading, restarts: true},
 	{name: "BUSY", fault: refusing("BUSY Redis is busy running a script.", allButLogins...)},

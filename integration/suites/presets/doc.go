@@ -18,7 +18,8 @@
 //     failovers. Workload: 150 to 1 000 pools of package harness/fleet, and then as many of
 //     redsync.
 //   - make network: one server and three, in network namespaces; default timings. Faults: nftables
-//     and SIGSTOP. Workload: the pools of package harness/network, beside as many of redsync.
+//     and SIGSTOP. Workload: the pools of package harness/network, beside as many of redsync. Up
+//     to five servers also pause, or get a broken proxy, under calls whose time is limited.
 //
 // make rolling also runs the other files of docs/deploy. make acceptance runs scheduled jobs after
 // a restart of all servers, and simultaneous calls that split the vote. Both have default timings.

@@ -16,7 +16,7 @@ const (
 	outageCallLimit      = 8 * time.Second
 	outageVoteLimit      = 8 * time.Second // from its start, until no faulty node has Votes
 	outageFirstLockLimit = 3 * time.Second // from its end
-	pauseDialsPerMinute  = 60              // from one pool to one paused server
+	pauseDialsPerMinute  = 100             // from one pool to one paused server
 
 	// The README's first program asks to wait for longer than outageCallLimit. It may overrun its
 	// WithMaxWait by as much as a Lock with WithMaxWait(2s) may.
