@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,4 +29,27 @@ func TestStretchNeverOverflows(t *testing.T) {
 	require.Equal(t, Forever, d.Stretch(Forever))
 	require.Equal(t, Forever, d.Stretch(1<<63-1))
 	require.Equal(t, Forever, Drift{Factor: 0.01, Floor: 1<<63 - 1}.Stretch(time.Second))
+}
+
+func TestATickIsAddedToEveryAllowance(t *testing.T) {
+	d := Drift{Factor: 0.01, Floor: 2 * time.Millisecond, Tick: 15 * time.Millisecond}
+	require.Equal(t, 17*time.Millisecond, d.Allowance(0))
+	require.Equal(t, 27*time.Millisecond, d.Allowance(time.Second))
+	require.Equal(t, 1027*time.Millisecond, d.Stretch(time.Second))
+	require.Equal(t, Forever, d.Stretch(1<<63-1))
+}
+
+func TestAClockHasTheReadingsAndTheTickOfItsSource(t *testing.T) {
+	read := func() time.Duration { return time.Hour }
+	c := From(Source{Mono: read, Boot: read, Missed: new(atomic.Int64), Tick: time.Millisecond})
+	require.Equal(t, At(time.Hour), c.Now())
+	require.Equal(t, time.Millisecond, c.Tick())
+}
+
+func TestOnlyLinuxAndMacOSAreTrustedNotToTick(t *testing.T) {
+	want := 15625 * time.Microsecond
+	if !bootIsSet { // the systems that have a boot clock
+		want = 0
+	}
+	require.Equal(t, want, New().Tick())
 }

@@ -51,13 +51,32 @@ func TestJumpIsWhatRateAndRoundTripsDoNotExplain(t *testing.T) {
 	}
 }
 
-// A clock whose readings are honest is never accused, whatever the round trips are and within its
-// rate.
+func TestATickWidensBothBoundsOfAJump(t *testing.T) {
+	d := clock.Drift{Factor: 0.01, Floor: ms(2), Tick: ms(15)}
+	for name, row := range map[string]struct{ ahead, jump time.Duration }{
+		"explained by the tick":   {ahead: ms(28)},
+		"not explained by it":     {ahead: ms(29), jump: ms(14)},
+		"behind, explained by it": {ahead: -ms(28)},
+		"behind, beyond it":       {ahead: -ms(29), jump: -ms(14)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := reading(0, 0, 0), reading(time.Second, 0, row.ahead)
+			require.Equal(t, row.jump, provenJump(d, a, b))
+			require.Equal(t, row.ahead+d.Tick, measureJump(d, ahead, a, b).most)
+		})
+	}
+}
+
+// A clock whose readings are honest is never accused, whatever the round trips and our tick are,
+// and within its rate. If it keeps our pace, the measured rate is within its bound.
 func FuzzAnHonestClockDoesNotJump(f *testing.F) {
-	f.Add(int64(1e9), int64(1e6), int64(2e6), 0.5, 0.5)
-	f.Fuzz(func(t *testing.T, interval, width1, width2 int64, at1, at2 float64) {
-		d := clock.Drift{Factor: 0.01, Floor: ms(2)}
+	f.Add(int64(1e9), int64(1e6), int64(2e6), 0.5, 0.5, int64(0))
+	f.Add(int64(15e6), int64(1e5), int64(1e5), 0.5, 0.5, int64(15625e3))    // both within one tick
+	f.Add(int64(1e5), int64(156e5), int64(1e5), 0.999, 0.0, int64(15625e3)) // a tick between them
+	f.Add(int64(1015e6), int64(1e5), int64(1e5), 0.5, 0.5, int64(15625e3))  // long enough for a rate
+	f.Fuzz(func(t *testing.T, interval, width1, width2 int64, at1, at2 float64, tick int64) {
 		inside := func(v int64, most time.Duration) time.Duration { return time.Duration(v) & (1<<62 - 1) % (most + 1) }
+		d := clock.Drift{Factor: 0.01, Floor: ms(2), Tick: inside(tick, ms(100))}
 		gap, w1, w2 := inside(interval, time.Hour)+1, inside(width1, time.Minute), inside(width2, time.Minute)
 		share := func(x float64) float64 {
 			if math.IsNaN(x) || math.IsInf(x, 0) {
@@ -69,11 +88,14 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 			read := func(start, width time.Duration, x float64) ClockSample {
 				when := start + time.Duration(share(x)*float64(width))
 				return ClockSample{Micros: 1e15 + time.Duration((1+rate)*float64(when)).Microseconds(),
-					Asked: clock.At(start), Heard: clock.At(start + width)}
+					Asked: clock.At(start.Truncate(d.Tick)), Heard: clock.At((start + width).Truncate(d.Tick))}
 			}
 			a, b := read(0, w1, at1), read(w1+gap, w2, at2)
 			j := provenJump(d, a, b)
 			require.Zero(t, j)
+			if measured, bound, ok := measureRate(a, b, d.Tick); ok && rate == 0 {
+				require.InDelta(t, 0, measured, bound+2e-6) // the server counts microseconds
+			}
 		}
 	})
 }

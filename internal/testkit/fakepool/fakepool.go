@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/goredis"
+	"github.com/redlock/redlock/internal/testkit/coarse"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -82,6 +83,7 @@ func NewClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 type Clock struct {
 	Hook  func() time.Duration // if set, its result is added to every reading
 	Wall  time.Duration        // how far the machine's time of day is ahead
+	Tick  time.Duration        // if set, all of the pool's clocks advance in ticks of this length
 	ahead atomic.Int64
 }
 
@@ -99,10 +101,14 @@ func (c *Clock) Suspend(d time.Duration, ps Peers) {
 }
 
 func (c *Clock) source() clock.Source {
-	epoch := time.Now()
-	wall := func() time.Time { return time.Now().Add(c.Wall) }
-	return clock.Source{Missed: new(atomic.Int64), Wall: wall, Boot: func() time.Duration {
-		d := time.Since(epoch) + time.Duration(c.ahead.Load())
+	epoch, ticks := time.Now(), &coarse.Clock{Tick: c.Tick}
+	mono := func() time.Duration {
+		d := time.Since(epoch)
+		return d - ticks.Lag(d)
+	}
+	wall := func() time.Time { return epoch.Add(mono() + c.Wall) }
+	return clock.Source{Tick: c.Tick, Missed: new(atomic.Int64), Mono: mono, Wall: wall, Boot: func() time.Duration {
+		d := mono() + time.Duration(c.ahead.Load())
 		if c.Hook != nil {
 			d += c.Hook()
 		}
