@@ -41,6 +41,8 @@ var simulatorMutants = []mutant{
 	simulated("abandoned: an offer to our own waiter that has left is a holder", "waiter-leaves-in-stall", simFalse),
 	simulated("a small step back costs the vote", "clock-set-back-beside-dead", "refused without a cause"),
 	simulated("roster: a contender claims a seat that it cannot get", "forgotten-job", "refused without a cause"),
+	simulated("tick: not subtracted from the validity", "ticking-lease", "keys end before their owner"),
+	simulated("tick: taken for a jump", "ticking-clock", "refused without a cause"),
 	simulated("roster: there is no fallback", "restart-beside-dead", "a healthy majority does not serve"),
 }
 

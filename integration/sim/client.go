@@ -37,7 +37,7 @@ func newClient(w *world, i int, cfg config) *client { return newClientWho(w, i, 
 
 // newClientWho is newClient for one who writes the list in a way of its own.
 func newClientWho(w *world, i int, cfg config, s spelling) *client {
-	c := &client{config: cfg, spelling: s, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w), via: (*link).redis}
+	c := &client{config: cfg, spelling: s, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w, w.plan.tickOf(i)), via: (*link).redis}
 	for _, h := range w.hosts {
 		c.links = append(c.links, newLink(c, h))
 	}

@@ -17,7 +17,9 @@
 // delays, and calls that combine every kind of lock with every option. Servers freeze, restart with
 // any part of their data, fail over and return errors. Packets are lost, truncated, delayed,
 // refused and replayed, also in the middle of a window. Names lead to wrong nodes, and stamps are
-// damaged. Clients freeze (often just after reading the clock), suspend and crash.
+// damaged. Clients freeze (often just after reading the clock), suspend and crash. In a third
+// of the random schedules, the clocks of every other machine advance in ticks of up to 15.625 ms,
+// as on Windows (see internal/testkit/coarse).
 //
 // The class of a schedule chooses its faults, and may add a requirement to the usual checks:
 //
@@ -64,6 +66,10 @@
 // operator deleted. They also allow keys that were left by replayed requests, releases that a wrong
 // name led elsewhere, failovers, old snapshots, killed processes or a Close that reported them. The
 // bounds on waits begin later if a new cluster's first slot fails before a second one votes.
+//
+// A client whose clock ticks owns a lock for as long as its handle says so, and the keys must last
+// even if its clock lags by a whole tick at the deadline. It may report a loss until then. Its
+// minimum and maximum holds may end a tick early, and its leases two.
 //
 // A key or a place in a queue that another pool has given up justifies ErrHeld, because no client
 // can tell it from a holder's or a waiter's. The key has to go in time, like every leftover. A

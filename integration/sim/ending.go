@@ -101,6 +101,7 @@ func (k *checker) punctual(h *hold) {
 	if now-disturbed < 2*k.tick() {
 		allowed = k.tick()
 	}
+	allowed += h.c.machine.overrun() // the pool has taken that off the validity
 	if late := now - max(now+time.Until(h.ValidUntil()), disturbed); late > allowed && !h.late && !h.clouded() && !h.corrected() {
 		k.violate(ruleTold, "%v, told %v late", h, late)
 	}
@@ -131,10 +132,11 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 }
 
 // cutsMaxHold returns whether a lock ends sooner than its maximum hold after the call returned.
-// That is right only if the process stood still between the grant and the return.
+// That is right only if the process stood still between the grant and the return. A clock
+// that ticks may date the grant a tick early.
 func (k *checker) cutsMaxHold(h *hold, lost *redlock.LostError) bool {
 	held := k.w.now() + time.Until(lost.Deadline) - h.root.got
-	return held < h.root.maxHold-time.Millisecond && k.since(h) < h.root.began
+	return held < h.root.maxHold-time.Millisecond-h.c.machine.ticks.Tick && k.since(h) < h.root.began
 }
 
 // hasNoSpareYet returns whether just K nodes have granted a lock, and too little time has passed to

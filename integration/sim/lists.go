@@ -39,7 +39,7 @@ func (s *stage) shuffled(nodes []*node) (mixed []*node) {
 // guestWith starts a process that has links to the nodes of a list only, in that order.
 func (s *stage) guestWith(l list) *client {
 	i := len(s.clients) + int(s.guests.Add(1))
-	c := &client{config: s.plan.config(), w: s.world, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(s.world), via: (*link).redis}
+	c := &client{config: s.plan.config(), w: s.world, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(s.world, s.plan.tickOf(i)), via: (*link).redis}
 	for _, n := range l.nodes {
 		way := newLink(c, n.host)
 		if slices.Contains(l.far, n) {

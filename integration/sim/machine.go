@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/testkit/coarse"
 )
 
 // machine is the computer of a client's process. It has clocks, and can stand still.
@@ -17,6 +18,7 @@ type machine struct {
 	wall   atomic.Int64 // how far its wall clock is ahead
 	stood  atomic.Int64 // for how long its clocks have stood still, in all
 	frozen gate         // the process stands still
+	ticks  coarse.Clock // by how much the readings of its clocks lag
 
 	// Minus the time that its clocks missed in pauses, plus the part of it that the newest pool has
 	// noticed. Each pool has its own: a closed one may still finish a check of the clocks.
@@ -27,8 +29,8 @@ type machine struct {
 	paused    time.Duration // when its clocks last went on after they stood still
 }
 
-func newMachine(w *world) *machine {
-	m := &machine{w: w, disturbed: -time.Hour, paused: -time.Hour}
+func newMachine(w *world, tick time.Duration) *machine {
+	m := &machine{w: w, ticks: coarse.Clock{Tick: tick}, disturbed: -time.Hour, paused: -time.Hour}
 	m.missed.Store(new(atomic.Int64))
 	return m
 }
@@ -36,12 +38,26 @@ func newMachine(w *world) *machine {
 // clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an
 // earlier pool has missed.
 func (m *machine) clocks() clock.Source {
-	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(new(atomic.Int64)).Load())))
-	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: m.missed.Load(),
-		Wall: func() time.Time { return time.Now().Add(time.Duration(m.wall.Load())) }}
+	began := m.read()
+	epoch := began.Add(time.Duration(m.ahead.Add(m.missed.Swap(new(atomic.Int64)).Load())))
+	return clock.Source{Tick: m.ticks.Tick, Missed: m.missed.Load(),
+		Mono: func() time.Duration { return m.read().Sub(began) },
+		Boot: func() time.Duration { return m.boot(epoch) },
+		Wall: func() time.Time { return m.read().Add(time.Duration(m.wall.Load())) }}
 }
 
-// now reads the clock by which the machine's locks end.
+// read returns the time as the machine's ticks show it.
+func (m *machine) read() time.Time { return time.Now().Add(-m.lag()) }
+
+// lag returns by how much a reading of the machine's clocks lags now. The ticks stand still with
+// the clocks, or else a reading after a pause could be lower than one before.
+func (m *machine) lag() time.Duration { return m.ticks.Lag(m.w.now() - time.Duration(m.stood.Load())) }
+
+// overrun returns by how much a lock may outlast the time that its handle shows as left: at the
+// deadline, the clock may lag by a whole tick.
+func (m *machine) overrun() time.Duration { return m.ticks.Tick - m.lag() }
+
+// now reads the clock by which the machine's locks end, without the lag of its ticks.
 func (m *machine) now() time.Duration {
 	return m.w.now() + time.Duration(m.ahead.Load()+m.missed.Load().Load())
 }
@@ -50,7 +66,7 @@ func (m *machine) now() time.Duration {
 // between the reading and its use. boot cannot stand still if its caller holds a mutex: in a bubble
 // a goroutine that waits for a mutex stops time.
 func (m *machine) boot(epoch time.Time) time.Duration {
-	d := time.Since(epoch) + time.Duration(m.ahead.Load())
+	d := m.read().Sub(epoch) + time.Duration(m.ahead.Load())
 	if m.standing() > 0 && mayStand() {
 		m.thaw()
 	}

@@ -29,7 +29,7 @@ func (k *checker) ownsWhileAlive(h *hold) time.Duration {
 	}
 	now := h.c.machine.now()
 	if left := time.Until(h.ValidUntil()); left > 0 && !h.ended {
-		h.deadline = now + left
+		h.deadline = now - h.c.machine.lag() + left
 		return left
 	}
 	switch {
@@ -54,8 +54,7 @@ func (k *checker) holdEnd(h *hold) time.Duration {
 			return 0
 		}
 	}
-	// The nodes' clocks measure the minimum hold.
-	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond
+	return h.c.machine.now() - (h.got - granted) + h.shortestHold()
 }
 
 // onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it
@@ -64,7 +63,13 @@ func (k *checker) onceEnd(h *hold) time.Duration {
 	if !h.runsOnce() {
 		return 0
 	}
-	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.minHold*99/100 - time.Millisecond
+	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.shortestHold()
+}
+
+// shortestHold returns how long the minimum hold lasts at least. The nodes' clocks measure it, from
+// a reading of the client's clock that may lag by a tick.
+func (h *hold) shortestHold() time.Duration {
+	return h.minHold*99/100 - time.Millisecond - h.c.machine.ticks.Tick
 }
 
 // firstGrant returns when the first node granted a lock.
@@ -100,6 +105,9 @@ func (k *checker) covered(h *hold) {
 	left := k.owns(h)
 	if left <= 0 || !k.w.plan.durable() {
 		return
+	}
+	if h.valid(time.Now()) {
+		left = max(left, time.Until(h.ValidUntil())+h.c.machine.overrun())
 	}
 	for _, r := range h.resources {
 		covering := 0

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/redlock/redlock/internal/testkit/coarse"
 )
 
 // plan holds the parameters of a schedule. The seed decides them before the schedule begins.
@@ -31,6 +33,7 @@ type plan struct {
 	Bounded    bool
 	Clocks     time.Duration // by how much the nodes' clocks are wrong, at most
 	Wall       time.Duration // by how much the first client's wall clock is wrong
+	Tick       time.Duration // of the clocks of every other machine, from the first on; 0: none ticks
 	Ahead      bool          // the counters are ahead of the nodes' clocks, which were wrong once
 	Callers    int           // of each client, beside the workers: they come all at once
 	Work       time.Duration // how long a node works on each request
@@ -76,6 +79,20 @@ const (
 )
 
 func newPlan(seed uint64) plan {
+	p := drawPlan(seed)
+	// The tick has its own source of randomness, so that it changes no other draw.
+	switch r := rand.New(rand.NewPCG(seed, actorTicks<<32)); {
+	case p.Scenario != nil || r.IntN(3) > 0:
+	case seed < clusterSeeds && r.IntN(16) == 0:
+		return pick(r, tickScenarios).plan(seed, r)
+	default:
+		p.Tick = pick(r, []time.Duration{coarse.WindowsTick, coarse.WindowsTick, between(r, 500*time.Microsecond, coarse.WindowsTick)})
+	}
+	return p
+}
+
+// drawPlan draws all of a plan but the tick.
+func drawPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, actorPlan<<32))
 	if seed >= clusterSeeds {
 		return clusterPlan(seed, r)
@@ -160,6 +177,14 @@ func (p *plan) relax(r *rand.Rand) {
 	p.Time, p.Calm, p.Clocks, p.Ahead = 2*time.Minute, 2*time.Second, time.Second, false
 	anySetting(p, r)
 	p.Need, p.HandsOver = p.Nodes/2+1, !p.BestEffort && r.IntN(2) == 0
+}
+
+// tickOf returns the tick of the clocks of client i's machine; 0 if they are exact.
+func (p plan) tickOf(i int) time.Duration {
+	if i%2 != 0 {
+		return 0
+	}
+	return p.Tick
 }
 
 // setsTimeout returns whether the clients pass WithNodeTimeout.

@@ -20,9 +20,10 @@ func (h *hold) longestLease() time.Duration {
 }
 
 // leaseMayBeOver returns whether the shortest lease that the lock has had may have reached its
-// grace, or its end.
+// grace, or its end. A tick is taken off the validity, and the lease may begin by a reading that
+// lags by another.
 func (h *hold) leaseMayBeOver() bool {
-	return h.c.w.now()-h.began >= h.root.shortestLease()*98/100-2*time.Millisecond-h.root.grace
+	return h.c.w.now()-h.began >= h.root.shortestLease()*98/100-2*time.Millisecond-2*h.c.machine.ticks.Tick-h.root.grace
 }
 
 // outranLongerLease returns whether a lease may be over while the nodes have yet to confirm a

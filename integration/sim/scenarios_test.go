@@ -19,7 +19,7 @@ var variants = map[class]int{
 }
 
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
-	for _, s := range slices.Concat(scenarios, clusterScenarios) {
+	for _, s := range slices.Concat(scenarios, tickScenarios, clusterScenarios) {
 		t.Run(string(s.name), func(t *testing.T) { requireNoViolation(t, s, max(2, variants[s.name])) })
 	}
 }

@@ -54,6 +54,7 @@ const (
 	actorCaller
 	actorSpelling
 	actorEnding
+	actorTicks
 )
 
 // run plays a schedule. It has to be called in a bubble of testing/synctest.
