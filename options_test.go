@@ -46,7 +46,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	d, pause, err := o.settings(noOptions)
 	require.NoError(t, err)
-	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398 * time.Millisecond, Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
+	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398*time.Millisecond - o.clock.Tick(), Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
 	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, Label: "pool"}, d.Policy)
 	require.Equal(t, pauseRange{1, 2}, pause.pauses)
 

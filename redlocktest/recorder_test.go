@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	clocks "github.com/redlock/redlock/internal/clock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -100,7 +101,7 @@ func testWholeLock(t *testing.T, h *recording) {
 	}
 	require.GreaterOrEqual(t, all[0].Began, before)
 	require.Greater(t, all[0].At, all[0].Began)
-	const validity = 30*time.Second - 302*time.Millisecond
+	validity := 30*time.Second - 302*time.Millisecond - clocks.New().Tick()
 	require.Greater(t, all[0].Deadline, all[0].Began+validity-time.Millisecond)
 	require.LessOrEqual(t, all[0].Deadline, all[0].At+validity)
 	require.InDelta(t, all[0].Deadline, all[1].Deadline, float64(time.Millisecond), "valid until then, it said")

@@ -122,7 +122,9 @@ func TestAHistoryThatIsNamedTwiceCountsOnce(t *testing.T) {
 
 func TestAReportOfAWrongHistoryFails(t *testing.T) {
 	dir := t.TempDir()
-	h, err := redlocktest.OpenHistory(filepath.Join(dir, "h"))
+	var now time.Duration // on Windows, all records could fall within one tick of the machine's clock
+	advancing := func() time.Duration { now += time.Millisecond; return now }
+	h, err := redlocktest.OpenHistory(filepath.Join(dir, "h"), redlocktest.WithClock(advancing))
 	require.NoError(t, err)
 	for _, c := range []string{"A", "B"} {
 		h.Add(redlocktest.Record{Kind: redlocktest.Acquired, Client: c, Hold: c, Resources: []string{"r"}, Fence: 1, Deadline: h.Now() + time.Minute})
