@@ -137,6 +137,7 @@ type analysis struct {
 	checkOptions
 	records []Record
 	spans   []*span
+	merged  bool // see History.merged
 }
 
 func (h *History) prepare(opts []CheckOption) (*analysis, error) {
@@ -147,7 +148,7 @@ func (h *History) prepare(opts []CheckOption) (*analysis, error) {
 	if err := checkRecords(records); err != nil {
 		return nil, err
 	}
-	c := &analysis{records: records, spans: spansOf(records), checkOptions: checkOptions{
+	c := &analysis{records: records, spans: spansOf(records), merged: h.merged, checkOptions: checkOptions{
 		slack: 50 * time.Millisecond, finals: map[string]int64{}}}
 	for _, o := range opts {
 		o(&c.checkOptions)

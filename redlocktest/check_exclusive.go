@@ -24,7 +24,7 @@ func (c *analysis) exclusive() *Violation {
 			if s.acquired.Reads {
 				before = lastWriter
 			}
-			if before != nil && before.end() > s.acquired.At && s.wasValid() {
+			if before != nil && before.end() > s.acquired.At && s.wasValid() && !c.mayBeEarlier(s, before) {
 				count++
 				if took := s.acquired.At - before.acquired.At; worst == nil || took < shortest {
 					worst, shortest = overlap(name, before, s), took
@@ -43,6 +43,11 @@ func (c *analysis) exclusive() *Violation {
 	}
 	return worst
 }
+
+// mayBeEarlier returns whether s may have ended before other began, although its records come
+// later. On a clock that ticks, as on Windows, a short lock and the next acquisition can have the
+// same time, and separate files do not show which was first.
+func (c *analysis) mayBeEarlier(s, other *span) bool { return c.merged && s.end() <= other.acquired.At }
 
 // beyondLimit returns a violation for the first holder of a permit that its semaphore does not
 // have.

@@ -15,8 +15,11 @@ import (
 // [NewHistory] makes one in memory. One from [OpenHistory] writes to a file, which other processes
 // may share. Its methods read the file, so they include the records of the others.
 type History struct {
-	clock func() time.Duration // this group is set by NewHistory or OpenHistory, then read-only
+	clock func() time.Duration // this group is set when the history is made, then read-only
 	file  *historyFile         // nil: in memory
+	// merged means that the records are from several files, so the order of simultaneous ones is
+	// not known.
+	merged bool
 
 	mu      sync.Mutex // guards the fields below
 	records []Record

@@ -36,6 +36,7 @@ const blank = " \t\r\n\x00\ufeff"
 // middle, which [History.Torn] counts. Any other line that is no record is an error.
 func ReadHistory(paths ...string) (*History, error) {
 	h := NewHistory()
+	h.merged = len(paths) > 1
 	if err := h.readFiles(paths, maxHistorySize); err != nil {
 		return nil, fmt.Errorf("redlocktest: reading a history: %w", err)
 	}

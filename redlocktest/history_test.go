@@ -257,3 +257,28 @@ func TestAStreamEndsAtTheLimit(t *testing.T) {
 	}
 	require.ErrorIs(t, NewHistory().readFiles([]string{endless}, 100), errHistorySize)
 }
+
+// On Windows, all that happens within a tick of the clock has the same time.
+func TestSeparateFilesGiveSimultaneousLocksNoOrder(t *testing.T) {
+	const tick = 15625 * time.Microsecond
+	// write records a lock that is acquired at the first tick.
+	write := func(path, client string, heldFor time.Duration) string {
+		h, err := OpenHistory(path)
+		require.NoError(t, err)
+		h.Add(Record{At: tick, Kind: Acquired, Client: client, Resources: []string{"r"}, Deadline: time.Minute})
+		h.Add(Record{At: tick + heldFor, Kind: Releasing, Client: client, Resources: []string{"r"}})
+		require.NoError(t, h.Close())
+		return path
+	}
+	check := func(paths ...string) error {
+		h, err := ReadHistory(paths...)
+		require.NoError(t, err)
+		return h.CheckExclusive()
+	}
+	file := func() string { return filepath.Join(t.TempDir(), "history") }
+	long, short := write(file(), "A", tick), write(file(), "B", 0)
+	require.NoError(t, check(short, long))
+	require.NoError(t, check(long, short), "B may have been first")
+	require.Error(t, check(long, write(file(), "B", tick)), "both last until the next tick")
+	require.Error(t, check(write(long, "B", 0)), "one file shows that A was first")
+}
