@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -34,7 +35,7 @@ const (
 
 // driftAllowance returns how long after a deadline nobody else can have the lock yet.
 func driftAllowance(ttl time.Duration) time.Duration {
-	return time.Duration(float64(ttl)*driftFactor) + driftFloor
+	return time.Duration(float64(ttl)*driftFactor) + driftFloor + clock.New().Tick()
 }
 
 // drillOptions are the command's arguments.
