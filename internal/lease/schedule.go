@@ -56,10 +56,14 @@ func (p *proof) renewalInterval(env *Env) time.Duration {
 	return p.TTL / 3
 }
 
-// nextTry returns when to repeat a renewal that has just failed.
-func nextTry(t *Terms, now clock.Mono) clock.Mono {
-	soon := min(time.Second, t.TTL/10)
-	return now.Add(soon/2 + rand.N(soon/2+1))
+// nextTry returns when to repeat a renewal that has just failed. The pauses shrink towards the
+// moment at which the work has to stop, so that nodes which return just in time still save the
+// lock. The shortest stays above the watchdog's slack, within which it would be no pause at all.
+func (a *Acquisition) nextTry() clock.Mono {
+	now, ttl := a.env.Clock.Now(), a.proof.TTL
+	left, shortest := min(a.proof.remaining(now), a.graceIn(now)), min(50*time.Millisecond, ttl/40)
+	soon := min(time.Second, ttl/10, max(left/2, shortest))
+	return now.Mono.Add(soon/2 + rand.N(soon/2+1))
 }
 
 // Entry returns the lock's entry in the watchdog's agenda.
@@ -134,7 +138,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 func (a *Acquisition) planNext(r *Round, succeeded bool) {
 	next := a.nextRenewal(r.start.Mono)
 	if !succeeded {
-		next = nextTry(a.proof.Terms, a.env.Clock.Mono())
+		next = a.nextTry()
 	}
 	a.plan.round = nil
 	a.plan.advance(next)
@@ -148,7 +152,7 @@ func (a *Acquisition) PlanRetry() Effects {
 	return Effects{Reschedule: true}
 }
 
-func (a *Acquisition) planRetry() { a.plan.set(nextTry(a.proof.Terms, a.env.Clock.Mono())) }
+func (a *Acquisition) planRetry() { a.plan.set(a.nextTry()) }
 
 // PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half
 // its validity. It always reschedules, because the jump has moved the lock's other due times, too.

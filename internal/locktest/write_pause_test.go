@@ -1,8 +1,10 @@
 package locktest
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -98,5 +100,38 @@ func TestAnIdlePoolReportsTheEndOfASilence(t *testing.T) {
 				require.Equal(t, before, dials(ps), "the pool has not come to rest")
 			})
 		}
+	}
+}
+
+func TestALockOutlastsAPauseOfWritesThatEndsJustInTime(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, 8 * time.Second, defaultTTL} {
+		for _, grace := range []time.Duration{0, ttl / 6} {
+			runOnPeers(t, fmt.Sprint(ttl, "/", grace), 3, func(t *testing.T, ps Peers) {
+				p := warmPool(t, ps, WithLogger(nil))
+				locks := lockMany(t, p, "a", 10, WithTTL(ttl), WithGrace(grace))
+				synctest.Wait()
+				ps[:2].each(func(x *peer.Faulty) { x.Pause(peer.PauseWrites) })
+				time.Sleep(time.Until(locks[0].ValidUntil()) - grace - 100*time.Millisecond)
+				ps[:2].each((*peer.Faulty).Unpause)
+				time.Sleep(time.Second)
+				for _, l := range locks {
+					require.NoError(t, l.Context().Err(), "the last renewal came too early")
+				}
+			})
+		}
+	}
+}
+
+// A renewal on a node that is down fails at once, so a pause within the watchdog's slack would be
+// a busy loop.
+func TestRenewalsBeforeTheDeadlineAreFew(t *testing.T) {
+	for _, ttl := range []time.Duration{100 * time.Millisecond, time.Second, defaultTTL} {
+		runOnPeers(t, ttl.String(), 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithLogger(nil))
+			l := mustLock(t, p, WithTTL(ttl))
+			ps.refuse()
+			<-l.Context().Done()
+			require.LessOrEqual(t, p.Stats().RenewalsFailed, uint64(60))
+		})
 	}
 }
