@@ -39,9 +39,9 @@ func (c outageCell) play(t *testing.T) *outageRecord {
 	r := &outageRecord{faulty: len(site.faulty), longest: map[callKind]time.Duration{}}
 	site.faulty.delay(outageRoundTrip)
 	asByDefault := slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn})
-	var lost, back atomic.Int64
+	var lost, back, votesLost atomic.Int64
 	service, way := site.pool(t, WithLogger(slog.New(asByDefault)),
-		WithObserver(Observer{NodeLost: func(Event) { lost.Add(1) }, NodeBack: func(Event) { back.Add(1) }}))
+		WithObserver(Observer{NodeLost: countIn(&lost), NodeBack: countIn(&back), VoteLost: countIn(&votesLost)}))
 	held := lockMany(t, service, "held", 3)
 	var leaving [2]*Pool
 	for i := range leaving {
@@ -76,6 +76,7 @@ func (c outageCell) play(t *testing.T) *outageRecord {
 	}
 	r.dials, r.handshakes = int(way.dials.Load()-dials)/r.faulty, int(way.accepted.Load()-accepted)/r.faulty
 	r.lines, r.earlyReturns = log.lines()[lines:], int(back.Load())
+	r.reports = int(lost.Load() + votesLost.Load())
 
 	// 3. The recovery.
 	end()
@@ -91,6 +92,8 @@ func (c outageCell) play(t *testing.T) *outageRecord {
 	r.losses, r.returns = int(lost.Load()), int(back.Load())
 	return r
 }
+
+func countIn(n *atomic.Int64) func(Event) { return func(Event) { n.Add(1) } }
 
 // outageLoad makes calls for free resources until the given time, and returns when they have ended.
 type outageLoad struct {
@@ -139,9 +142,10 @@ type outageRecord struct {
 
 	// Of the service's pool. Only play writes these.
 	losses, returns int           // calls of NodeLost and NodeBack
+	reports         int           // of NodeLost and VoteLost during the outage
 	earlyReturns    int           // of NodeBack during the outage
 	lastVote        time.Duration // how far into the outage Stats last showed Votes for a faulty node
-	falseAlarm      string        // why Stats showed no Votes for a healthy node
+	falseAlarm      string        // the Stats of a healthy node that had no Votes
 	dials           int           // to each faulty server, during the outage
 	handshakes      int           // those of them that were accepted
 	lines           []string      // logged during the outage
@@ -192,7 +196,7 @@ func (r *outageRecord) noteVotes(nodes []NodeStats, since time.Duration) {
 		if i < r.faulty && n.Votes {
 			r.lastVote = since
 		} else if i >= r.faulty && !n.Votes {
-			r.falseAlarm = n.NoVote
+			r.falseAlarm = fmt.Sprintf("%+v", n)
 		}
 	}
 }

@@ -99,6 +99,7 @@ func checkOutage(t *testing.T, c outageCell, r *outageRecord) {
 	if !c.kind.answers {
 		assert.Less(t, r.lastVote, voteEndsWithin, "a node that grants nothing looks healthy")
 		assert.Zero(t, r.earlyReturns, "a node that grants nothing is called back")
+		assert.GreaterOrEqual(t, r.reports, r.faulty, "the outage is not reported")
 	}
 	assert.Empty(t, r.falseAlarm, "a healthy node looks faulty")
 	assert.LessOrEqual(t, r.losses, r.faulty, "an outage is reported twice")
