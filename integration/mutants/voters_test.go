@@ -116,7 +116,7 @@ var voterMutants = []mutant{
 		one(crossCheck, "min(most, a.jump.most)", "least"),
 		check{locktest, "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},
 	{"an imprecise reading refutes a step",
-		one(crossCheck, "most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Floor < j.least", "most+longer < clock.Forever"),
+		one(crossCheck, "most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Allowance(0) < j.least", "most+longer < clock.Forever"),
 		check{locktest, "TestAStepOfAboutARoundTripBlamesNoHonestClock", "an honest clock is blamed"}},
 	{"a majority of sound clocks does not clear ours",
 		one(crossCheck, "t.sound >= majority", "false"),

@@ -86,7 +86,7 @@ func (cfg *config) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer 
 			// Over the time by which its interval is longer, the node's own drift may have
 			// cancelled a part of the jump.
 			longer := clock.Elapsed(base.Asked, j.from.Asked) + clock.Elapsed(j.to.Heard, b.last.Heard)
-			if most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Floor < j.least {
+			if most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Allowance(0) < j.least {
 				return clockAnswer{verdict: agrees, final: true}
 			}
 		}
