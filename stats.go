@@ -73,7 +73,7 @@ type NodeStats struct {
 	Timeouts    uint64        // pipelines without an answer in time
 	RoundTrip   time.Duration // of the last pipeline
 	Votes       bool          // the node votes, and is not refusing locks, as with a full disk
-	NoVote      string        // why Votes is false; otherwise empty
+	NoVote      string        // why Votes is false, unless Down says that; otherwise empty
 	VotesIn     time.Duration // remaining restart delay; 0 unless the node is waiting to vote
 	Clock       ClockStats    // from the last few seconds; zero if WithRestartGuard is 0
 	Subscribed  bool          // the node notifies our waiting calls; false while no call waits
