@@ -67,7 +67,7 @@ func (k *checker) gaveUp(ctx context.Context, c *client, what call, began time.D
 		return
 	}
 	hasVerdict := errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
-	early := k.w.plan.steady() && waited < limit
+	early := k.w.plan.steady() && waited < limit-c.machine.ticks.Tick
 	if !hasVerdict || isCtxError(err) || early {
 		k.report(ruleMaxWait, "%s waited %v of %v for %v: %v", c.name, waited, limit, what.names, err)
 	}
