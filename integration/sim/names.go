@@ -1,5 +1,10 @@
 package sim
 
+import (
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
+)
+
 // misnaming lets a node's name lead to another node of the list, as when a pod's address is reused.
 // That may cost its own vote only.
 var misnaming = fault{"name leads to another node", 2, func(x *nemesis) bool {
@@ -14,6 +19,7 @@ var misnaming = fault{"name leads to another node", 2, func(x *nemesis) bool {
 // misname breaks the node's connections. New ones over these links go to another server, until
 // repair is called.
 func (n *node) misname(other *node, links []*link) (repair func()) {
+	other.strayName.Store(&strayName{of: n, seat: n.w.parseRoster(n.roster(n.Server)).Own.Seat})
 	for _, l := range links {
 		n.w.logf("  ! for %s, %s leads to %s", l.c.name, n.name, other.name)
 		l.astray.Store(l.c.links[other.index])
@@ -24,4 +30,22 @@ func (n *node) misname(other *node, links []*link) (repair func()) {
 			l.astray.Store(nil)
 		}
 	}
+}
+
+// strayName is a node's name that has led to another node's server.
+type strayName struct {
+	of   *node
+	seat int // of its own server
+}
+
+// successorOf returns the nodes for which clients may take the waiting server s of n. One is n. But
+// an empty server takes the seat of whichever name leads to it, and then looks like a restart of
+// that node. Assumption 6 of docs/safety.md rules that out. The server's mutex must be held.
+func (n *node) successorOf(s *peer.Server) []*node {
+	if name := n.strayName.Load(); name != nil {
+		if own := n.w.parseRoster(n.state(s)[protocol.RosterField]).Own; own.Run == 0 || own.Seat == name.seat {
+			return []*node{n, name.of}
+		}
+	}
+	return []*node{n}
 }

@@ -27,6 +27,8 @@ type node struct {
 	dead     atomic.Bool // for the rest of the schedule
 	votes    record
 	restored atomic.Pointer[process] // the last old master that was given its vote
+	// strayName is the last name of another node that has led here. Its connections may remain.
+	strayName atomic.Pointer[strayName]
 
 	// Guarded by the host's mutex.
 	keys   map[string]peer.Value // the last snapshot

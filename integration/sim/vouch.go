@@ -118,11 +118,13 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 		s.Renewed = func(token string, ttl time.Duration) {
 			// A waiting node prolongs its own vote, if that outlives an old master.
 			n, _ := answering()
-			n.votes.change(token, func(v *votes) {
-				if now := n.w.now(); v.until-now > p.Failover {
-					v.until = max(v.until, now+min(ttl, p.TTL))
-				}
-			})
+			for _, n := range n.successorOf(s) {
+				n.votes.change(token, func(v *votes) {
+					if now := n.w.now(); v.until-now > p.Failover {
+						v.until = max(v.until, now+min(ttl, p.TTL))
+					}
+				})
+			}
 		}
 	})
 }
