@@ -1,7 +1,9 @@
 package redlocktest
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/permit"
@@ -19,12 +21,12 @@ func (c *analysis) exclusive() *Violation {
 	for _, name := range names {
 		// These are the spans so far that end last: of all, and of those that do not only read.
 		var last, lastWriter *span
-		for _, s := range all[name] {
+		for _, s := range c.inOrder(all[name]) {
 			before := last
 			if s.acquired.Reads {
 				before = lastWriter
 			}
-			if before != nil && before.end() > s.acquired.At && s.wasValid() && !c.mayBeEarlier(s, before) {
+			if before != nil && before.end() > s.acquired.At && s.wasValid() {
 				count++
 				if took := s.acquired.At - before.acquired.At; worst == nil || took < shortest {
 					worst, shortest = overlap(name, before, s), took
@@ -44,10 +46,17 @@ func (c *analysis) exclusive() *Violation {
 	return worst
 }
 
-// mayBeEarlier returns whether s may have ended before other began, although its records come
-// later. On a clock that ticks, as on Windows, a short lock and the next acquisition can have the
-// same time, and separate files do not show which was first.
-func (c *analysis) mayBeEarlier(s, other *span) bool { return c.merged && s.end() <= other.acquired.At }
+// inOrder puts the shorter of two spans that begin together first, if they come from several files.
+// On a clock that ticks, as on Windows, a short lock and the next acquisition can have the same
+// time, and separate files do not show which was first.
+func (c *analysis) inOrder(spans []*span) []*span {
+	if c.merged {
+		slices.SortStableFunc(spans, func(a, b *span) int {
+			return cmp.Or(cmp.Compare(a.acquired.At, b.acquired.At), cmp.Compare(a.end(), b.end()))
+		})
+	}
+	return spans
+}
 
 // beyondLimit returns a violation for the first holder of a permit that its semaphore does not
 // have.

@@ -282,3 +282,18 @@ func TestSeparateFilesGiveSimultaneousLocksNoOrder(t *testing.T) {
 	require.Error(t, check(long, write(file(), "B", tick)), "both last until the next tick")
 	require.Error(t, check(write(long, "B", 0)), "one file shows that A was first")
 }
+
+func TestATieBetweenFilesHidesNoOverlapWithAnEarlierLock(t *testing.T) {
+	write := func(client string, reads bool, from, to time.Duration) string {
+		path := filepath.Join(t.TempDir(), "history")
+		h, err := OpenHistory(path)
+		require.NoError(t, err)
+		h.Add(Record{At: from, Kind: Acquired, Client: client, Reads: reads, Resources: []string{"r"}, Deadline: time.Minute})
+		h.Add(Record{At: to, Kind: Releasing, Client: client, Resources: []string{"r"}})
+		require.NoError(t, h.Close())
+		return path
+	}
+	h, err := ReadHistory(write("A", true, 1, 10), write("B", true, 5, 20), write("C", false, 5, 5))
+	require.NoError(t, err)
+	require.Error(t, h.CheckExclusive(), "C has written while A was reading")
+}
