@@ -60,7 +60,7 @@ var lateMutants = []mutant{
 		one("internal/node/late.go", "if dialTook < longestReplaceAfter {", "if true {"),
 		check{locktest, "TestAServerThatIsSlowToConnectGetsNoFurtherDialsForItsSilence", "a storm"}},
 	{"late: the last renewal comes long before the deadline",
-		one("internal/lease/schedule.go", ", max(left/2, shortest))", ", max(left, shortest, ttl))"),
+		one("internal/lease/schedule.go", "a.Grace; left > 0 {", "a.Grace; false {"),
 		check{locktest, "TestALockOutlastsAPauseOfWritesThatEndsJustInTime", "came too early"}},
 	{"late: equally slow nodes spare each other",
 		one("internal/node/quorum.go", " && other.sender.isPrompt()", ""),

@@ -36,10 +36,15 @@ func (a *Acquisition) nextRenewal(confirmed clock.Mono) clock.Mono {
 	return confirmed.Add(interval - rand.N(interval/8+1))
 }
 
-// maxEarlyRenewals limits the renewals per second that a shortened renewalInterval may cause. This
-// rate costs the server a tenth of a core. Without a limit, a pool with very many locks would
-// overload a server that copes at the usual interval.
+// maxEarlyRenewals limits the renewals per second that a shortened interval may cause. This rate
+// costs the server a tenth of a core. Without a limit, a pool with very many locks would overload a
+// server that copes at the usual interval.
 const maxEarlyRenewals = 20_000
+
+// shortestInterval returns the time between a lock's renewals at which the pool reaches that limit.
+func (e *Env) shortestInterval() time.Duration {
+	return time.Duration(e.Held()) * time.Second / maxEarlyRenewals
+}
 
 // renewalInterval returns a third of the TTL, or as little as a tenth for a single node that may
 // fail over.
@@ -51,18 +56,20 @@ const maxEarlyRenewals = 20_000
 // hold is left.
 func (p *proof) renewalInterval(env *Env) time.Duration {
 	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
-		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
+		return min(p.TTL/3, max(p.TTL/10, env.shortestInterval()))
 	}
 	return p.TTL / 3
 }
 
-// nextTry returns when to repeat a renewal that has just failed. The pauses shrink towards the
-// moment at which the work has to stop, so that nodes which return just in time still save the
-// lock. The shortest stays above the watchdog's slack, within which it would be no pause at all.
+// nextTry returns when to repeat a renewal that has just failed. The pauses shrink towards the end
+// of the validity, or its grace, so that nodes which return just in time still save the lock. They
+// shrink neither into the watchdog's slack, where they would be none, nor beyond maxEarlyRenewals.
 func (a *Acquisition) nextTry() clock.Mono {
 	now, ttl := a.env.Clock.Now(), a.proof.TTL
-	left, shortest := min(a.proof.remaining(now), a.graceIn(now)), min(50*time.Millisecond, ttl/40)
-	soon := min(time.Second, ttl/10, max(left/2, shortest))
+	soon := min(time.Second, ttl/10)
+	if left := a.proof.validityLeft(now) - a.Grace; left > 0 {
+		soon = min(soon, max(left/2, min(50*time.Millisecond, ttl/40), a.env.shortestInterval()))
+	}
 	return now.Mono.Add(soon/2 + rand.N(soon/2+1))
 }
 
