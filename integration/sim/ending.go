@@ -126,6 +126,8 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case lost.Reason != redlock.LossTaken && rivals:
 		// Nodes were taken away, and rivals occupied the spare ones.
 	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && k.hasNoSpareYet(h):
+	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && h.TTL() < 16*h.c.machine.ticks.Tick:
+		// A grace may leave a sixth of the TTL for the renewal, and two ticks come off that.
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)
 	}
