@@ -126,8 +126,8 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case lost.Reason != redlock.LossTaken && rivals:
 		// Nodes were taken away, and rivals occupied the spare ones.
 	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && k.hasNoSpareYet(h):
-	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && h.TTL() < 16*h.c.machine.ticks.Tick:
-		// A grace may leave a sixth of the TTL for the renewal, and two ticks come off that.
+	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && h.TTL()*2/3-graceOf(h) < 3*h.c.machine.ticks.Tick:
+		// Two ticks come off the time from the renewal to the grace, and less than one is left.
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)
 	}

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"sync/atomic"
+
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 )
@@ -19,13 +21,15 @@ var misnaming = fault{"name leads to another node", 2, func(x *nemesis) bool {
 // misname breaks the node's connections. New ones over these links go to another server, until
 // repair is called.
 func (n *node) misname(other *node, links []*link) (repair func()) {
-	other.strayName.Store(&strayName{of: n, seat: n.w.parseRoster(n.roster(n.Server)).Own.Seat})
+	name := &strayName{of: n, seat: n.w.parseRoster(n.roster(n.Server)).Own.Seat}
+	other.strayName.Store(name)
 	for _, l := range links {
 		n.w.logf("  ! for %s, %s leads to %s", l.c.name, n.name, other.name)
 		l.astray.Store(l.c.links[other.index])
 	}
 	n.cut(n.now())
 	return func() {
+		name.repaired.Store(true)
 		for _, l := range links {
 			l.astray.Store(nil)
 		}
@@ -34,8 +38,9 @@ func (n *node) misname(other *node, links []*link) (repair func()) {
 
 // strayName is a node's name that has led to another node's server.
 type strayName struct {
-	of   *node
-	seat int // of its own server
+	of       *node
+	seat     int         // of its own server
+	repaired atomic.Bool // only connections from before lead astray
 }
 
 // successorOf returns the nodes for which clients may take the waiting server s of n. One is n. But

@@ -105,6 +105,9 @@ func (n *node) start(k keeps) {
 		n.noteRevived(n.keys)
 	}
 	n.Restart(k == everything || k == keysGone)
+	if name := n.strayName.Load(); name != nil && name.repaired.Load() {
+		n.strayName.Store(nil)
+	}
 	p := n.now()
 	p.lapsed.Store(int64(n.w.now()))
 	n.listen(p)
