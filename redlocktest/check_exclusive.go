@@ -46,9 +46,9 @@ func (c *analysis) exclusive() *Violation {
 	return worst
 }
 
-// inOrder puts the shorter of two spans that begin together first, if they come from several files.
-// On a clock that ticks, as on Windows, a short lock and the next acquisition can have the same
-// time, and separate files do not show which was first.
+// inOrder puts the shorter of two spans that begin together first, if the history has several
+// files. On a clock that ticks, as on Windows, a short lock and the next acquisition can have the
+// same time, and separate files do not show which was first.
 func (c *analysis) inOrder(spans []*span) []*span {
 	if c.merged {
 		slices.SortStableFunc(spans, func(a, b *span) int {
