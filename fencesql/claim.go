@@ -153,13 +153,7 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	return nil
 }
 
-// failed returns the error of a claim. If ctx has ended, it also matches ctx's error and cause,
-// whatever the driver has made of these.
+// failed returns the error of a claim.
 func (c *claim) failed(ctx context.Context, err error) error {
-	for _, ended := range []error{ctx.Err(), context.Cause(ctx)} {
-		if ended != nil && !errors.Is(err, ended) {
-			err = fmt.Errorf("%w: %w", err, ended)
-		}
-	}
-	return fmt.Errorf("fencesql: claim %s: %w", reason.Names(c.resources), err)
+	return fmt.Errorf("fencesql: claim %s: %w", reason.Names(c.resources), withEndOf(ctx, err))
 }

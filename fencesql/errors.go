@@ -1,6 +1,7 @@
 package fencesql
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -47,6 +48,22 @@ func IsConflict(err error) bool {
 // driver.ErrBadConn.
 func commitUnknown(cause string) error {
 	return fmt.Errorf("%w: %s; look for the idempotency key in the next Tx", ErrCommitUnknown, cause)
+}
+
+// withEndOf makes err match the error and the cause of a ctx that has ended, whatever the driver
+// has made of these.
+func withEndOf(ctx context.Context, err error) error {
+	for _, ended := range []error{ctx.Err(), context.Cause(ctx)} {
+		if ended != nil && !errors.Is(err, ended) {
+			err = fmt.Errorf("%w: %w", err, ended)
+		}
+	}
+	return err
+}
+
+// isEndOfCtx returns whether err comes from a ctx that has ended. Drivers hang up then.
+func isEndOfCtx(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // withoutDSN replaces the errors in which lib/pq quotes a malformed DSN, password included.

@@ -12,6 +12,8 @@ import (
 var errEndedEarly = commitUnknown("the transaction ended while the function of Tx ran: by its own COMMIT or ROLLBACK, by DDL, " +
 	"or by an error that it did not return")
 
+var errOpenSavepoint = errors.New("the ctx has ended, and a savepoint that was not released may hold half of its work")
+
 // source is where Tx and TxPgx get their connections.
 type source interface {
 	// size returns how many connections the pool has, and how many of them are idle.
@@ -54,10 +56,10 @@ type transaction struct {
 }
 
 // commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain
-// that it is not.
-func (t *transaction) commit() error {
+// that it is not. caller is the ctx with which the caller's function has run.
+func (t *transaction) commit(caller context.Context) error {
 	err := t.end(func(ctx context.Context) error {
-		if err := t.link.checkCommit(ctx); err != nil {
+		if err := t.checkCommit(ctx, caller); err != nil {
 			if rolledBack := t.link.rollback(ctx); t.endedEarly(rolledBack) {
 				err = rolledBack
 			}
@@ -71,6 +73,18 @@ func (t *transaction) commit() error {
 	return err
 }
 
+// checkCommit fails if the transaction cannot or must not be committed. Once the caller's ctx has
+// ended, drivers send no ROLLBACK TO SAVEPOINT, and keep the connection. A function that skips
+// failed work then returns nil, although a part of that work has stayed.
+func (t *transaction) checkCommit(ctx, caller context.Context) error {
+	if caller.Err() != nil {
+		if err := t.store.dialect.checkSavepoints(ctx, t.link.queryRow); err != nil {
+			return withEndOf(caller, err)
+		}
+	}
+	return t.link.checkCommit(ctx)
+}
+
 // commitError interprets the driver's error. sent says whether it is that of COMMIT.
 func (t *transaction) commitError(err error, sent bool) error {
 	switch {
@@ -78,11 +92,13 @@ func (t *transaction) commitError(err error, sent bool) error {
 		return nil
 	case t.endedEarly(err):
 		return errEndedEarly
+	case errors.Is(err, errOpenSavepoint):
+		return fmt.Errorf("fencesql: not committed, because %w", err)
 	case isFailedTransaction(err):
 		return fmt.Errorf("fencesql: not committed, because a statement has failed; return its error from the function of Tx: %w", err)
 	case sent && !t.store.dialect.refusesCommit(err):
 		return commitUnknown(t.explainIdle(err, err).Error())
-	case !sent && t.store.dialect.lacksAnswer(err):
+	case !sent && t.store.dialect.lacksAnswer(err) && !isEndOfCtx(err):
 		return fmt.Errorf("fencesql: not committed: %s: %w", brokenOrBusy, t.explainIdle(err, err))
 	}
 	return fmt.Errorf("fencesql: not committed: %w", t.explainIdle(err, err))
@@ -105,8 +121,7 @@ func (t *transaction) fail(cause error) error {
 	switch {
 	case t.endedEarly(err):
 		return errors.Join(cause, errEndedEarly)
-	case err == nil || errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded):
-		// Drivers hang up when a context ends.
+	case err == nil || isEndOfCtx(cause):
 		return cause
 	}
 	return t.explainIdle(cause, err)

@@ -24,7 +24,8 @@ import (
 //     Claims are made in sorted order, and retried after a serialization failure.
 //  3. It checks that all locks of ctx are still held.
 //  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even
-//     if ctx has ended or the lock is lost by then: later owners wait for the outcome.
+//     if ctx has ended or the lock is lost by then: later owners wait for the outcome. The
+//     exception is a savepoint, see below.
 //
 // After ErrCommitUnknown the transaction may be committed. After any other error it is not. See
 // IsConflict for when to call Tx again.
@@ -36,6 +37,14 @@ import (
 // fn must return the errors of its statements, and must not end the transaction. DDL ends it on
 // MySQL, and SQLite rolls back by itself after a full disk or a cancelled write. Later statements
 // could then be committed without a claim, so Tx returns ErrCommitUnknown.
+//
+// Drivers send no ROLLBACK TO SAVEPOINT with a context that has ended, so half of the savepoint's
+// work stays, and the nested transactions of libraries such as pgx and GORM do not report that. On
+// PostgreSQL, Tx therefore commits nothing if ctx has ended and a savepoint has not been released;
+// a rollback does not release it. On other databases, a fn that sets savepoints must end by
+// returning ctx.Err(). On all of them, set, release and roll back savepoints with the ctx that fn
+// receives. Give a shorter one, such as that of a timeout or of a further lock, only to the
+// statements in between, because Tx does not notice its end.
 //
 // Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
 // transactions run one after another, because each claims the shared lock, and each occupies a
@@ -73,7 +82,7 @@ func (s *Store) transact(ctx context.Context, from source, fn func(context.Conte
 	if err := s.run(ctx, c, t.link, fn); err != nil {
 		return t.fail(err)
 	}
-	return t.commit()
+	return t.commit(ctx)
 }
 
 // run calls fn, and returns why the transaction must not be committed.

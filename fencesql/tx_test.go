@@ -321,7 +321,7 @@ func TestDeadPooledConnectionsFailNoClaim(t *testing.T) {
 			began := time.Now()
 			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err, "%d dead connections", dead)
-			require.NoError(t, tx.commit())
+			require.NoError(t, tx.commit(t.Context()))
 			require.Zero(t, time.Since(began))
 		})
 	}
@@ -359,7 +359,7 @@ func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 			}
 			require.NoError(t, err, name)
 			require.Equal(t, 2, f.logins, "logins after %s", name)
-			require.NoError(t, tx.commit())
+			require.NoError(t, tx.commit(t.Context()))
 		})
 	}
 }
@@ -392,7 +392,7 @@ func TestTheEndOfATransactionHasItsOwnTimeout(t *testing.T) {
 			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err)
 			began := time.Now()
-			require.ErrorIs(t, tx.commit(), want)
+			require.ErrorIs(t, tx.commit(t.Context()), want)
 			require.Equal(t, 30*time.Second, time.Since(began))
 			time.Sleep(time.Hour)
 			require.Zero(t, s.db.Stats().InUse)

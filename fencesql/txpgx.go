@@ -37,8 +37,11 @@ type PgxCommitter[R Row] interface {
 //
 // fn must neither commit nor roll back tx, not even in a deferred call. It must close its rows and
 // batches, or nothing is committed. It passes the ctx of a further write lock to [ClaimPgx]: see
-// [WithStrict]. It may set savepoints with tx.Begin, but a rollback to one undoes the claims that
-// were made since, and nothing notices that.
+// [WithStrict].
+//
+// fn may set savepoints with tx.Begin or pgx.BeginFunc. It must give these calls the ctx that it
+// receives, and never a shorter one: see [Store.Tx]. A rollback to a savepoint undoes the claims
+// that were made since, and nothing notices that.
 func TxPgx[T PgxCommitter[R], R Row, O any](ctx context.Context, s *Store, db PgxDB[T, O], fn func(context.Context, T) error) error {
 	switch {
 	case s == nil || s.dialect != dialects[Postgres]:
@@ -84,6 +87,7 @@ type pgxSource[T PgxCommitter[R], R Row, O any] struct {
 
 // size returns zeros if a wrapper hides the pool's statistics.
 func (from *pgxSource[T, R, O]) size() (open, idle int) {
+	defer func() { _ = recover() }() // the statistics of mocks panic
 	stats, ok := resultOf(reflect.ValueOf(from.db).MethodByName("Stat")).Interface().(interface {
 		TotalConns() int32
 		IdleConns() int32

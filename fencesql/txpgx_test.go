@@ -32,6 +32,14 @@ func (m *mockPgx) Conn() *struct{} {
 	panic("a mock has no connection")
 }
 
+// Stat returns what pgxmock does: empty statistics, whose getters panic.
+func (m *mockPgx) Stat() *mockStat { return new(mockStat) }
+
+type mockStat struct{ conns *int32 }
+
+func (s *mockStat) TotalConns() int32 { return *s.conns }
+func (s *mockStat) IdleConns() int32  { return *s.conns }
+
 func (m *mockPgx) QueryRow(context.Context, string, ...any) Row {
 	return scanFunc(func(dest ...any) error {
 		*dest[0].(*int) = 1

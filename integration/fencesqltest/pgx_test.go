@@ -205,12 +205,17 @@ func TestTxPgxLeavesTheConnectionAloneOnceItsFunctionHasReleasedIt(t *testing.T)
 	})
 }
 
+// hideTx returns a wrapper that reflection cannot look into.
+func hideTx(tx pgx.Tx) pgx.Tx {
+	type hidden = pgx.Tx
+	return struct{ hidden }{tx}
+}
+
 // The wrapper hides that the connection is back in the pool, where another caller makes it busy.
 func TestTxPgxDoesNotDenyTheCommitOfItsFunction(t *testing.T) {
-	type hidden = pgx.Tx
 	on(t, []backend{onNative}, func(t *testing.T, s *site) {
 		s.useOneConnection()
-		db := wrappingPool{s.db.native, func(tx pgx.Tx) pgx.Tx { return struct{ hidden }{tx} }}
+		db := wrappingPool{s.db.native, hideTx}
 		var others pgx.Rows
 		err := fencesql.TxPgx(s.own(resource), s.store.Store, db, func(ctx context.Context, tx pgx.Tx) (err error) {
 			require.NoError(t, errors.Join(add(1)(ctx, pgxTxn{tx}), tx.Commit(ctx)))
