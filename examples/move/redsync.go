@@ -44,6 +44,27 @@ func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) 
 		redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second), redlock.WithRunToCompletion())
 }
 
+// Begin replaces a LockContext whose Value goes to another process. That one calls Finish.
+func (l *Locks) Begin(ctx context.Context, name string) (value string, err error) {
+	lock, err := l.Pool.Lock(ctx, name, redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second))
+	if err != nil {
+		return "", err
+	}
+	defer lock.Unlock(ctx) // does nothing after a handoff
+	return lock.Handoff(ctx, 5*time.Minute)
+}
+
+// Finish replaces a mutex with WithValue, its work and its Unlock. After ErrHandoffSpent, work has
+// not run in this call: the value was used before, or has expired.
+func (l *Locks) Finish(ctx context.Context, value string, work func(context.Context) error) error {
+	lock, err := l.Pool.Adopt(ctx, value, redlock.WithLease(5*time.Minute))
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock(ctx) // if work panics
+	return errors.Join(lock.Do(work), lock.Unlock(ctx))
+}
+
 // NewLocksBesideRing is step 1 for a service whose redsync uses a Ring. url may name one of its
 // shards.
 func NewLocksBesideRing(url string) (*Locks, error) {

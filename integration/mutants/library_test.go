@@ -153,6 +153,9 @@ var rootMutants = []mutant{
 		check{locktest, "TestALossIsARevocationOnlyIfRivalsStayOut", "an operator has revoked it"}},
 
 	// Handoff.
+	{"without a guard, the release of an adopted token is not repeated",
+		one("handoff.go", "max(p.voters.Guard, t.TTL)", "p.voters.Guard"),
+		check{locktest, "TestABestEffortNodeThatMissesAnAdoptionLosesTheOldKeysWhenItIsBack/the same lease", "has kept the keys of the handoff"}},
 	{"a handoff is spent while a try is open",
 		one("internal/lease/handoff.go", "\t\t\topen++", "\t\t\tgone++"),
 		check{locktest, "TestAStringIsNotSpentWhileATryIsOpen", "the handoff is spent"}},

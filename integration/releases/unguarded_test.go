@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -73,5 +74,35 @@ func TestBestEffortSharesAKeyspaceWithAReleaseWithoutAGuard(t *testing.T) {
 		require.Greater(t, ours.acquired(), fence)
 		k.requireRefused(old, exitHeld)
 		ours.expect(0)
+	})
+}
+
+// The releases up to cbbb6af cannot adopt without a guard. They must leave the string alone.
+func TestABestEffortHandoffKeepsAReleaseOut(t *testing.T) {
+	forReleases(t, release.isLatest, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.guard = 0
+		program := checkout.program(t, "handoff")
+		settings := []string{"-ttl", k.ttl.String(), "-failover", k.failover.String()}
+		giver := job{start(t, k.URLs(), program, append(settings, resource)...)}
+		fence := giver.acquired()
+		handoff, err := giver.stdout.ReadString('\n')
+		require.NoError(t, err)
+		k.requireRefused(old, exitHeld)
+
+		adopt := append(settings, "-adopt", strings.TrimSpace(handoff))
+		if old.revision == "cbbb6af" {
+			require.Empty(t, start(t, k.URLs(), old.program(t, "handoff"), adopt...).expect(1))
+		}
+		taker := job{start(t, k.URLs(), program, adopt...)}
+		adopted := taker.acquired()
+		require.Greater(t, adopted, fence)
+		giver.expect(0)
+		k.requireRefused(old, exitHeld)
+		taker.expect(0)
+		theirs := k.startJob(old)
+		require.Greater(t, theirs.acquired(), adopted)
+		require.Empty(t, start(t, k.URLs(), program, adopt...).expect(1), "the string worked twice")
+		theirs.expect(0)
 	})
 }

@@ -151,6 +151,8 @@ func drawPlan(seed uint64) plan {
 			p.Polling = 1 + r.IntN(p.Clients)
 		}
 		p.Spellings = seed%17 >= 15
+		// Where no node forgets a key, best effort has to keep the promises of a handoff, too.
+		p.BestEffort = p.HandsOver && (p.Class == calm || p.Class == isolation) && seed%2 == 0
 	}
 	p.Impatient = p.Impatient || seed%7 == 0
 	if p.Class != storm && p.Class != clocks { // only one clock may go wrong during a wait
@@ -176,7 +178,7 @@ func (p *plan) relax(r *rand.Rand) {
 	p.TTL, p.Failover, p.Retry = 30*time.Second, 15*time.Second, 150*time.Millisecond
 	p.Time, p.Calm, p.Clocks, p.Ahead = 2*time.Minute, 2*time.Second, time.Second, false
 	anySetting(p, r)
-	p.Need, p.HandsOver = p.Nodes/2+1, !p.BestEffort && r.IntN(2) == 0
+	p.Need, p.HandsOver = p.Nodes/2+1, r.IntN(2) == 0
 }
 
 // tickOf returns the tick of the clocks of client i's machine; 0 if they are exact.

@@ -16,6 +16,14 @@ var bestEffortScenarios = []*scenario{
 	{"best-effort", amnesia, func(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{1, 1, 3}) }, bestEffort},
 	{"forgotten-option", amnesia, func(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{1, 3, 5}) }, forgottenOption},
 	{"stray-best-effort", amnesia, func(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{3, 5}) }, strayBestEffort},
+	{"best-effort-adopter-cut-off", isolation, anySizeBestEffort, adopterCutOff},
+	{"best-effort-used-handoff", calm, anySizeBestEffort, usedHandoff},
+	{"best-effort-handoff-limit", minority, func(p *plan, r *rand.Rand) { threeOrFive(p, r); p.BestEffort = true }, handoffLimit},
+}
+
+func anySizeBestEffort(p *plan, r *rand.Rand) {
+	anySize(p, r)
+	p.BestEffort = true
 }
 
 // bestEffort is the life of a keyspace that begins without a guard. Whatever all its servers have

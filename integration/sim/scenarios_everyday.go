@@ -17,7 +17,7 @@ var everydayScenarios = []*scenario{
 	{"try-in-stall", everyday, oneBestEffort, retryInStall},
 	{"retry-in-stall", everyday, anySize, retryInStall},
 	{"any-call-in-stall", everyday, anySetting, anyCallInStall},
-	{"adopt-in-stall", everyday, anySize, adoptInStall},
+	{"adopt-in-stall", everyday, anySetting, adoptInStall},
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
 	{"waiter-leaves-in-stall", everyday, anySetting, waiterLeavesInStall},
 	{"call-outlasts-stall", everyday, anySize, callOutlastsStall},

@@ -26,7 +26,8 @@ func (h *Handle) LifeLeft() time.Duration {
 //
 // The keys get a new token, so requests in flight with the old token cannot touch them. They last
 // for a TTL, even after a long lease: a key that comes back with a server's old data must expire
-// before the restarted node votes again, or the handoff would work twice.
+// before the restarted node votes again, or the handoff would work twice. Without a restart guard
+// no lease is long: its whole term is its TTL.
 func (h *Handle) HandOff(limit time.Duration, cause error) (Spec, error) {
 	a := h.acquisition
 	a.mu.Lock()

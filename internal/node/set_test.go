@@ -182,7 +182,7 @@ func TestCloseGivesUpInTimeAndCountsUnconfirmedReleases(t *testing.T) {
 			server.Do(func() { server.Keys["lock:a"] = peer.Value{S: "token"} })
 		}
 		servers[2].Freeze()
-		s.ReleaseToken("token", []string{"lock:a"})
+		s.ReleaseToken("token", []string{"lock:a"}, time.Minute)
 
 		var left Unconfirmed
 		require.Equal(t, timeout/2, timeOf(func() { left = s.Close(t.Context(), s.clock.Mono().Add(timeout/2)) }))

@@ -210,8 +210,11 @@ var kindsOfLocks = map[string]kindOfLock{
 	"a minimum hold": func(ctx context.Context, c contest) error {
 		return c.outlastsUnlock(ctx, redlock.WithMinHold(time.Hour))
 	},
-	"a longer lease":  func(ctx context.Context, c contest) error { return c.changeLease(ctx, time.Minute, time.Hour) },
-	"a shorter lease": func(ctx context.Context, c contest) error { return c.changeLease(ctx, time.Hour, time.Minute) },
+	"a longer lease":        func(ctx context.Context, c contest) error { return c.changeLease(ctx, time.Minute, time.Hour) },
+	"a shorter lease":       func(ctx context.Context, c contest) error { return c.changeLease(ctx, time.Hour, time.Minute) },
+	"a handoff":             func(ctx context.Context, c contest) error { return c.handOver(ctx) },
+	"a handoff of a lease":  func(ctx context.Context, c contest) error { return c.handOver(ctx, redlock.WithLease(time.Hour)) },
+	"a handoff of a permit": func(ctx context.Context, c contest) error { return c.handOver(ctx, redlock.WithPermits(1)) },
 	"Lead": func(ctx context.Context, c contest) error {
 		return c.p.Lead(ctx, c.name, c.refusesRival)
 	},
@@ -275,6 +278,32 @@ func (c contest) takeTurns(ctx context.Context, opts ...redlock.LockOption) erro
 		return errors.Join(errors.New("the rival has not waited"), <-took)
 	}
 	return errors.Join(l.Unlock(ctx), <-took)
+}
+
+// handOver has the rival adopt a lock, and then presents the string once more.
+func (c contest) handOver(ctx context.Context, opts ...redlock.LockOption) error {
+	l, err := c.p.TryLock(ctx, c.name, opts...)
+	if err != nil {
+		return err
+	}
+	text, err := l.Handoff(ctx, time.Minute)
+	if err = errors.Join(err, isHeld(c.rival.TryLock(ctx, c.name, opts...))); err != nil {
+		return err
+	}
+	adopted, err := c.rival.Adopt(ctx, text, opts...)
+	if err != nil {
+		return err
+	}
+	if adopted.Fence() <= l.Fence() {
+		return errors.New("the fencing token has not risen")
+	}
+	if err := errors.Join(isHeld(c.p.TryLock(ctx, c.name, opts...)), adopted.Unlock(ctx)); err != nil {
+		return err
+	}
+	if _, err := c.p.Adopt(ctx, text, opts...); !errors.Is(err, redlock.ErrHandoffSpent) {
+		return fmt.Errorf("the second Adopt returns %v", err)
+	}
+	return nil
 }
 
 func (c contest) outlastsUnlock(ctx context.Context, hold redlock.LockOption) error {
