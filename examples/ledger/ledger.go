@@ -118,10 +118,14 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 	}
 }
 
+// ErrRejected is for send to wrap if the bank works, but refuses this payout.
+var ErrRejected = errors.New("rejected by the bank")
+
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
-// It stops after a minute or 1000 payouts. Failed payouts are reported, and left to later calls.
-// Each send gets 10 s: raise that if your bank is slower.
+// It stops after a minute or 1000 payouts, or if sends fail without ErrRejected for 30 s or 20
+// times in a row. Failed payouts are left to later calls, and the error names the last five.
+// Each send gets 10 s: raise these times if your bank is slower.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
 		var due []Transfer
@@ -129,28 +133,37 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			due, err = unsent(ctx, tx)
 			return err
 		})
-		var failed error
+		var failed []error
+		inARow, answered := 0, time.Now()
 		for _, t := range due {
 			if err != nil || ctx.Err() != nil {
 				break
 			}
 			limit, cancel := context.WithTimeout(ctx, 10*time.Second)
-			refusal := send(limit, t)
+			failure := send(limit, t)
 			cancel()
-			if refusal != nil {
-				failed = errors.Join(failed, fmt.Errorf("payout %s: %w", t.Key, refusal))
-				continue
+			if failure != nil {
+				failed = append(failed, fmt.Errorf("payout %s: %w", t.Key, failure))
+			} else {
+				err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
+					_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
+					return err
+				})
 			}
-			err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
-				return err
-			})
+			if failure == nil || errors.Is(failure, ErrRejected) {
+				inARow, answered = 0, time.Now()
+			} else if inARow++; inARow == 20 || time.Since(answered) >= 30*time.Second {
+				err = errors.New("the bank seems to be down")
+			}
 		}
-		return errors.Join(failed, err, ctx.Err())
+		if more := len(failed) - 5; more > 0 {
+			failed = append(failed[more:], fmt.Errorf("%d more payouts have failed", more))
+		}
+		return errors.Join(append(failed, err, ctx.Err())...)
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
 }
 
-// unsent shuffles the payouts, or those that always fail could use up every call's minute.
+// unsent shuffles the payouts, or those that always fail could end every call early.
 func unsent(ctx context.Context, tx *sql.Tx) (due []Transfer, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
 	if err != nil {

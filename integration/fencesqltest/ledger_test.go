@@ -2,16 +2,21 @@ package fencesqltest
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/examples/ledger"
 	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -216,19 +221,6 @@ func TestAPayoutThatHangsBlocksNoOther(t *testing.T) {
 	})
 }
 
-func TestABankThatIsDownIsAskedOnceForEachPayout(t *testing.T) {
-	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
-		asked := 0
-		err := l.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
-			asked++
-			return errRefused
-		})
-		require.ErrorIs(t, err, errRefused)
-		require.Equal(t, 20, asked)
-		require.Zero(t, s.sent())
-	})
-}
-
 // Each call has time for five payouts. All 100 calls miss the good one with a chance of 3e-13.
 func TestRefusedPayoutsCannotUseUpTheTimeOfEveryCall(t *testing.T) {
 	onPayouts(t, []backend{onPgx}, func(t *testing.T, s *site, l *ledger.Ledger) {
@@ -265,5 +257,120 @@ func TestAnErrorOfTheDatabaseEndsThePayoutsAndHidesNoRefusal(t *testing.T) {
 		require.ErrorIs(t, err, errRefused)
 		require.ErrorContains(t, err, "broken")
 		require.Equal(t, 2, asked)
+	})
+}
+
+// onBacklog runs a test with unsent payouts. The keys of the bad ones begin with "bad", and come
+// first in the table and in its index.
+func onBacklog(t *testing.T, bad, good int, test func(t *testing.T, s *site)) {
+	onLedger(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		const insert = "INSERT INTO transfer SELECT '%s' || i, 'a0', 'bank', 1 FROM generate_series(1, %d) i"
+		s.exec(insert, "bad", bad)
+		s.exec(insert, "good", good)
+		test(t, s)
+	})
+}
+
+// failBad returns a bank that answers the bad payouts with err, and takes the others.
+func failBad(err error) func(context.Context, ledger.Transfer) error {
+	return func(_ context.Context, payout ledger.Transfer) error {
+		if strings.HasPrefix(payout.Key, "bad") {
+			return err
+		}
+		return nil
+	}
+}
+
+func TestABankThatIsDownGetsFewRequestsAndLaterAllPayouts(t *testing.T) {
+	onBacklog(t, 0, 1000, func(t *testing.T, s *site) {
+		l, asked, tooMany := s.newLedger(s.db), 0, errors.New("429 Too Many Requests")
+		err := l.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
+			asked++
+			return tooMany
+		})
+		require.ErrorIs(t, err, tooMany)
+		assert.Equal(t, 20, asked)
+		assert.Less(t, len(err.Error()), 500)
+		require.Zero(t, s.sent())
+
+		require.NoError(t, l.SendPayouts(t.Context(), failBad(nil)))
+		require.EqualValues(t, 1000, s.sent())
+	})
+}
+
+func TestABankThatFailsAfterManyRejectionsIsNamedInTheError(t *testing.T) {
+	onBacklog(t, 0, 200, func(t *testing.T, s *site) {
+		asked, down := 0, errors.New("503 Service Unavailable")
+		err := s.newLedger(s.db).SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
+			if asked++; asked <= 50 {
+				return ledger.ErrRejected
+			}
+			return down
+		})
+		require.ErrorIs(t, err, down)
+		require.Equal(t, 70, asked)
+	})
+}
+
+// Virtual time stands still while a goroutine waits for the database.
+func TestABankThatHangsIsGivenUpBeforeTheLockIsLost(t *testing.T) {
+	onBacklog(t, 0, 100, func(t *testing.T, s *site) {
+		synctest.Test(t, func(t *testing.T) {
+			db, err := sql.Open(string(s.driver), s.dsn)
+			require.NoError(t, err)
+			defer db.Close()
+			pool, err := redlock.New(redlocktest.Start(t, 3).Clients(), redlock.WithLogger(nil))
+			require.NoError(t, err)
+			defer pool.Close()
+			l, err := ledger.New(t.Context(), pool, db)
+			require.NoError(t, err)
+
+			asked := 0
+			err = l.SendPayouts(t.Context(), func(ctx context.Context, _ ledger.Transfer) error {
+				asked++
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			assert.NotErrorIs(t, err, redlock.ErrLost)
+			assert.Equal(t, 3, asked)
+		})
+	})
+}
+
+func TestManyRejectedPayoutsDelayNoOtherAndGiveAShortError(t *testing.T) {
+	onBacklog(t, 950, 50, func(t *testing.T, s *site) {
+		err := s.newLedger(s.db).SendPayouts(t.Context(), failBad(fmt.Errorf("%w: no such IBAN", ledger.ErrRejected)))
+		require.ErrorIs(t, err, ledger.ErrRejected)
+		assert.EqualValues(t, 50, s.sent())
+		assert.Less(t, len(err.Error()), 500)
+		assert.True(t, strings.Contains(err.Error(), "945 more"), "the error does not count the others")
+	})
+}
+
+func TestScatteredFailuresAreNoOutage(t *testing.T) {
+	onBacklog(t, 0, 200, func(t *testing.T, s *site) {
+		asked := 0
+		err := s.newLedger(s.db).SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error {
+			if asked++; asked%20 != 0 {
+				return errRefused
+			}
+			return nil
+		})
+		require.ErrorIs(t, err, errRefused)
+		assert.EqualValues(t, 10, s.sent())
+		assert.Less(t, len(err.Error()), 500)
+	})
+}
+
+// A call reaches a given good payout with a chance of at least 20 in 45. All 60 calls miss one of
+// the five with a chance of 3e-15.
+func TestRefusalsThatLookLikeAnOutageBlockNoPayoutForEver(t *testing.T) {
+	onBacklog(t, 40, 5, func(t *testing.T, s *site) {
+		l := s.newLedger(s.db)
+		for call := 0; call < 60 && s.sent() < 5; call++ {
+			require.ErrorIs(t, l.SendPayouts(t.Context(), failBad(errRefused)), errRefused)
+		}
+		require.EqualValues(t, 5, s.sent())
 	})
 }
