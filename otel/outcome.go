@@ -24,19 +24,21 @@ const (
 	other          outcome = "other"
 )
 
-// The outcomes of a lock.
+// The outcomes of a lock. A call under a lost lock also ends as lost.
 const (
 	released outcome = "released"
 	lost     outcome = "lost"
 )
 
 // outcomeOf returns how a call ended. If it ran out of time, the outcome says what was in its way,
-// if that is known.
-func outcomeOf(err error) outcome {
+// if that is known. ctx is the call's.
+func outcomeOf(ctx context.Context, err error) outcome {
 	var asked *redlock.NodeError
 	switch {
 	case err == nil:
 		return acquired
+	case errors.Is(err, redlock.ErrLost), errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), redlock.ErrLost):
+		return lost // the loss of an enclosing lock has ended the call, not a caller who left
 	case errors.Is(err, context.Canceled):
 		return cancelled
 	case errors.Is(err, redlock.ErrHeld):

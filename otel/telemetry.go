@@ -125,7 +125,7 @@ func both(ours, users func(redlock.Event)) func(redlock.Event) {
 
 // acquireEnded makes the span of a call that has ended, as a child of the caller's span.
 func (t *Telemetry) acquireEnded(ev redlock.Event) {
-	result := outcomeOf(ev.Err)
+	result := outcomeOf(ev.Context, ev.Err)
 	attrs := t.describe(ev, result)
 	ctx, span := t.tracer.Start(ev.Context, "redlock.acquire", trace.WithTimestamp(ev.Time.Add(-ev.Wait)), trace.WithAttributes(attrs...))
 	if ev.Fence > 0 {
