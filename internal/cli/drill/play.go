@@ -155,7 +155,7 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	case strings.Contains(err.Error(), startErr.Error()):
 		startErr = nil
 	}
-	if errors.Is(err, errEnded) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, errEnded) || s.ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return false, startErr
 	}
 	err = errors.Join(err, startErr)

@@ -49,6 +49,21 @@ func TestAScenarioStopsNoMoreNodesThanItMay(t *testing.T) {
 	}
 }
 
+func TestOnlyAnInterruptExcusesACancelledScenario(t *testing.T) {
+	f, err := startEmbedded()
+	require.NoError(t, err)
+	defer f.Close()
+	ctx, interrupt := context.WithCancel(t.Context())
+	s := newScenarioRun(ctx, newTimeline(io.Discard, nil), f, time.Second, &pace{}, redlocktest.NewHistory(), "")
+	cancelled := scenario{run: func(*scenarioRun) error { return context.Canceled }} // as under a lost lock
+
+	_, err = s.run(cancelled)
+	require.ErrorIs(t, err, context.Canceled)
+	interrupt()
+	_, err = s.run(cancelled)
+	require.NoError(t, err)
+}
+
 func TestScenariosAreListedAndDescribed(t *testing.T) {
 	for _, args := range [][]string{{"drill", "list"}, {"drill", "--list"}} {
 		out, _ := clitest.Execute(t, cli.ExitOK, args...)
