@@ -64,7 +64,8 @@
 //     begun, and a retry fails again.
 //   - [ErrHandoffSpent]: not begun in this call. Lock the resource, and check whether the work was
 //     done.
-//   - [ErrLost]: possibly begun. Check what was done before you retry.
+//   - [ErrLost]: possibly begun. Check what was done before you retry. The error often also
+//     matches [context.Canceled], so test your own ctx.Err() to recognise a shutdown.
 //   - [ErrNotReleased], from [Lock.Unlock] only: the work is done. Others may have to wait until
 //     the lock expires.
 //

@@ -58,7 +58,8 @@ func (withinError) Is(target error) bool { return target == ErrHeld }
 // These errors are about a lock that was held, so the work may have begun.
 var (
 	// ErrLost means that the lock is lost: stop the work. Part of the work may have been done, so
-	// check before you retry. The error is a *LostError that says why.
+	// check before you retry. The error is a *LostError that says why. Joined with the work's own
+	// error, it often also matches context.Canceled, which then means no shutdown: see Pool.Do.
 	ErrLost = errors.New("redlock: lock lost")
 	// ErrNotExtended means that no majority confirmed an Extend, or that its ctx ended first. The
 	// lock is still held, and its deadline is no earlier than before.
@@ -94,8 +95,8 @@ var errNotAsked = errors.New("redlock: no node was asked")
 // ctx's error if the caller's ctx ended the call. If ctx ended before any node was asked, only
 // ctx's error matches. A QuorumError wraps a *NodeError for each node that did not grant.
 //
-// Test for ctx's error first: a call that is cancelled while healthy nodes are being asked also
-// matches ErrNoQuorum.
+// Test ctx.Err() before you report an outage: a call that is cancelled while healthy nodes are
+// being asked also matches ErrNoQuorum.
 type QuorumError struct {
 	Op        string       // "acquire"; "inspect" for Inspect and Holdings
 	Resources []string     // sorted, without duplicates

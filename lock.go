@@ -81,7 +81,8 @@ func (l *Lock) Fence() uint64 {
 }
 
 // Context returns a context that ends when the lock is lost or unlocked. Pass it to the work that
-// the lock protects. context.Cause says why it has ended, as [Lock.Err] does.
+// the lock protects. context.Cause says why it has ended, as [Lock.Err] does. The context's Err is
+// [context.Canceled] even after a loss, so do not take that error for a shutdown.
 //
 // The context has the values of the ctx passed to [Pool.Lock], but not its deadline or
 // cancellation. [FromContext] finds the lock in it. With [WithGrace], the context ends before the

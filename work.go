@@ -27,6 +27,10 @@ import (
 //     retry. An error from fn is joined with the [*LostError].
 //   - Any other error is fn's own.
 //
+// To recognise a shutdown or a caller who has left, test Err of the ctx that you gave to Do. Do not
+// test the error for [context.Canceled]: a lost lock cancels fn's ctx, so fn's error often matches
+// that, too. After ErrLost the work may be partly done, even if your ctx has also ended.
+//
 // In [rare cases], such as under a reentrant lock, Do misses a loss since the last renewal. Only a
 // fencing token ([Lock.Fence]) rules out a late write.
 //

@@ -1,0 +1,61 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// These tests cannot be in the example's file, of which godoc would then show only a part.
+
+// consumeWithAHang gives the example's consumer the orders 1 to 100. The payment of order 85 calls
+// onHang, and hangs until WithMaxHold ends it.
+func consumeWithAHang(ctx context.Context, t *testing.T, onHang func()) (orders, paid, again []string) {
+	pool, err := redlock.New(redlocktest.Start(t, 3).Clients(), redlock.WithLogger(nil))
+	require.NoError(t, err)
+	defer pool.Close()
+	for i := range 100 {
+		orders = append(orders, fmt.Sprint(i+1))
+	}
+	again = consume(ctx, orders, func(ctx context.Context, order string) error {
+		require.NoError(t, ctx.Err(), "a payment begins after the shutdown")
+		err := pool.Do(ctx, "order:"+order, func(work context.Context) error {
+			if order == "85" {
+				onHang()
+				<-work.Done()
+				return work.Err()
+			}
+			paid = append(paid, order)
+			return nil
+		}, redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
+		if order == "85" {
+			require.ErrorIs(t, err, redlock.ErrLost)
+			require.ErrorIs(t, err, context.Canceled, "released programs rely on this match")
+		}
+		return err
+	})
+	return orders, paid, again
+}
+
+func TestTheConsumerSkipsNoOrderAfterALostLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, paid, again := consumeWithAHang(t.Context(), t, func() {})
+		require.Equal(t, 99, len(paid))
+		require.Equal(t, []string{"85"}, again)
+	})
+}
+
+func TestTheConsumerKeepsAnOrderWhoseLockIsLostDuringTheShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, shutDown := context.WithCancel(t.Context())
+		orders, paid, again := consumeWithAHang(ctx, t, shutDown)
+		require.Equal(t, orders[:84], paid)
+		require.Equal(t, orders[84:], again)
+	})
+}
