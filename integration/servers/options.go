@@ -8,6 +8,7 @@ type Option func(*config)
 type config struct {
 	name     string   // of the test, for labels
 	provider Provider // "" if any will do
+	user     string   // whose password it is; "" for the default user
 	password string
 	args     []string // for redis-server, after our own
 	persist  persistence
@@ -35,6 +36,12 @@ func WithProvider(p Provider) Option {
 // WithPassword makes the servers ask for a password. URL and Client contain it.
 func WithPassword(password string) Option {
 	return func(c *config) { c.password = password }
+}
+
+// WithAdmin is [WithPassword] for a user "admin", so that the test may restrict the default user.
+// It is not for clusters.
+func WithAdmin(password string) Option {
+	return func(c *config) { c.user, c.password = "admin", password }
 }
 
 // WithArgs adds arguments for redis-server, such as "--maxmemory", "2mb". They override our own.
@@ -89,7 +96,9 @@ func (c config) serverArgs(own ...string) []string {
 	if c.persist == aof {
 		args = []string{"--save", "", "--appendonly", "yes", "--appendfsync", "no"}
 	}
-	if c.password != "" {
+	if c.user != "" {
+		args = append(args, "--user", c.user, "on", ">"+c.password, "~*", "+@all")
+	} else if c.password != "" {
 		args = append(args, "--requirepass", c.password)
 	}
 	args = append(append(args, own...), c.args...)

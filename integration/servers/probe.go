@@ -20,6 +20,7 @@ var errEnded = errors.New("redis-server has ended")
 // a refusal it waits before it dials again, and it reports each refusal on stderr.
 type probe struct {
 	addr     string
+	user     string // "" for the default user
 	password string
 }
 
@@ -62,7 +63,11 @@ func (p probe) ask(ctx context.Context, command ...string) (string, error) {
 	}
 	replies := bufio.NewReader(conn)
 	if p.password != "" {
-		if _, err := exchange(conn, replies, "AUTH", p.password); err != nil {
+		login := []string{"AUTH", p.password}
+		if p.user != "" {
+			login = []string{"AUTH", p.user, p.password}
+		}
+		if _, err := exchange(conn, replies, login...); err != nil {
 			return "", err
 		}
 	}

@@ -190,7 +190,7 @@ func (p *process) run(ctx context.Context, keepData bool) error {
 	}
 
 	// 3. Wait until it answers.
-	ask := probe{addr: p.addr(), password: p.cfg.password}
+	ask := probe{addr: p.addr(), user: p.cfg.user, password: p.cfg.password}
 	err = await(ctx, p.exited, func(ctx context.Context) error {
 		pid, err := ask.info(ctx, "process_id")
 		if err == nil && pid != strconv.Itoa(p.pid) {

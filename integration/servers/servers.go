@@ -137,7 +137,7 @@ type netNode interface {
 
 func newServer(t testing.TB, n node, cfg config) *Server {
 	s := &Server{t: t, node: n, cfg: cfg}
-	s.client = redis.NewClient(&redis.Options{Addr: n.addr(), Password: cfg.password})
+	s.client = redis.NewClient(&redis.Options{Addr: n.addr(), Username: cfg.user, Password: cfg.password})
 	t.Cleanup(func() { _ = s.client.Close() })
 	return s
 }
@@ -165,7 +165,7 @@ func (s *Server) Addr() string { return s.node.addr() }
 func (s *Server) URL() string {
 	u := url.URL{Scheme: "redis", Host: s.Addr()}
 	if s.cfg.password != "" {
-		u.User = url.UserPassword("", s.cfg.password)
+		u.User = url.UserPassword(s.cfg.user, s.cfg.password)
 	}
 	return u.String()
 }
@@ -178,7 +178,7 @@ func (s *Server) SocketURL() string {
 	}
 	u := url.URL{Scheme: "unix", Path: s.node.socket()}
 	if s.cfg.password != "" {
-		u.User = url.UserPassword("", s.cfg.password)
+		u.User = url.UserPassword(s.cfg.user, s.cfg.password)
 	}
 	return u.String()
 }
@@ -379,7 +379,9 @@ func (s *Server) awaitSilence(ctx context.Context) error {
 	})
 }
 
-func (s *Server) probe() probe { return probe{addr: s.Addr(), password: s.cfg.password} }
+func (s *Server) probe() probe {
+	return probe{addr: s.Addr(), user: s.cfg.user, password: s.cfg.password}
+}
 
 // each calls f for 0 to n-1, all at once, and joins the errors.
 func each(n int, f func(i int) error) error {

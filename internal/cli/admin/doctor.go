@@ -70,7 +70,7 @@ func (r *doctorRun) run(ctx context.Context) error {
 		return err
 	}
 	defer pool.Close()
-	masters := r.findMasters(ctx)
+	masters, replayFails := r.findMasters(ctx), r.checkReplays(ctx)
 	h, err := pool.Check(ctx)
 	if ctx.Err() != nil {
 		return errInterrupted
@@ -83,6 +83,9 @@ func (r *doctorRun) run(ctx context.Context) error {
 		r.wrapped(fmt.Sprintf("node %d (%s): %s%s", i+1, n.Node, health(n), <-masters[i]))
 		for _, advice := range n.Advice {
 			r.wrapped("  advice: " + cli.NameFlags(advice))
+		}
+		if <-replayFails[i] {
+			r.wrapped("  advice: " + adviceOnReplay)
 		}
 	}
 	return r.conclude(h)
