@@ -20,8 +20,10 @@ func TestARestoreByTheRunbookKeepsHoldsAndLetsNoRivalIn(t *testing.T) {
 	s := r.Server(0)
 	dir := s.Client().ConfigGet(bg, "dir").Val()["dir"]
 	require.NotEmpty(t, dir)
-	p, rival := r.Guarded([]string{s.URL()}), r.Guarded([]string{s.URL()})
-	Succeeds(t, MustAcquire(t, p, "billing", redlock.WithOnce(time.Hour)).Unlock(bg))
+	open := func() *redlock.Pool { return r.Guarded([]string{s.URL()}, redlock.WithLogger(nil)) }
+	job, p, rival := open(), open(), open()
+	Succeeds(t, MustAcquire(t, job, "billing", redlock.WithOnce(time.Hour)).Unlock(bg))
+	Succeeds(t, job.Close()) // only the backup may bring the hold back
 	require.NoError(t, s.Client().Save(bg).Err())
 	r.Do([]int{0}, "SET", "later", "than the backup")
 	held := MustLock(t, p, redlock.WithLease(Guard)) // no renewal writes a lease again
