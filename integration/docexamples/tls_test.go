@@ -2,7 +2,11 @@ package docexamples
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +36,77 @@ func TestMutualTLSLocksOnceTheFilesHaveATrustedCertificate(t *testing.T) {
 	require.NoError(t, lock(pool, time.Minute))
 
 	require.ErrorIs(t, lock(open(files.File, files.File), 0), redlock.ErrNoQuorum, "another CA")
-	require.ErrorContains(timing.Sensitive(t), lock(open(server.File, "missing.pem"), 0), "missing.pem")
-	_, err := OpenMutualTLS([]string{addr}, files.KeyFile, files.File, files.KeyFile)
+	_, err := OpenMutualTLS([]string{addr}, server.File, "missing.pem", files.KeyFile)
+	require.ErrorContains(t, err, "missing.pem")
+	_, err = OpenMutualTLS([]string{addr}, files.KeyFile, files.File, files.KeyFile)
 	require.ErrorContains(t, err, "has no certificate")
+}
+
+// The steps are those of docs/setup.md. Best effort spares the test nine restart delays.
+func TestMutualTLSFailsNoCallWhileTheCAIsRotated(t *testing.T) {
+	// Each certificate is its own CA.
+	old, next := redisservers.NewNamedCertificate(t, "old"), redisservers.NewNamedCertificate(t, "next")
+	write := func(to string, from ...string) {
+		var all []byte
+		for _, file := range from {
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			all = append(all, text...)
+		}
+		require.NoError(t, os.WriteFile(to+".new", all, 0o600))
+		require.NoError(t, os.Rename(to+".new", to))
+	}
+	dir := t.TempDir()
+	ca := filepath.Join(dir, "ca.pem")
+	files := redisservers.Certificate{File: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
+	use := func(c redisservers.Certificate) { write(files.File, c.File); write(files.KeyFile, c.KeyFile) }
+	write(ca, old.File)
+	use(old)
+
+	var all []*redisservers.Server
+	var addrs []string
+	for range 3 {
+		s, addr := redisservers.StartTLS(t, files, redisservers.WithArgs("--tls-auth-clients", "yes", "--tls-ca-cert-file", ca))
+		all, addrs = append(all, s), append(addrs, addr)
+	}
+	pool, err := OpenMutualTLS(addrs, ca, files.File, files.KeyFile, redlock.WithBestEffort(), redlock.WithLogger(nil))
+	require.NoError(t, err)
+	defer pool.Close()
+
+	// Each call has a new resource, and needs the server that was restarted last.
+	calls := 0
+	pay := func() {
+		calls++
+		nothing := func(context.Context) error { return nil }
+		err := pool.Do(t.Context(), "payment:"+strconv.Itoa(calls), nothing, redlock.WithMaxWait(10*time.Second))
+		require.NoError(timing.IfSlow(t, fmt.Sprint(err)), err, "call %d", calls)
+	}
+	restartInTurn := func() {
+		for _, s := range all {
+			s.Kill()
+			pay()
+			s.Restart()
+		}
+	}
+
+	pay()
+	write(ca, old.File, next.File)
+	restartInTurn()
+	use(next)
+	restartInTurn()
+	write(ca, next.File)
+	restartInTurn()
+}
+
+func TestMutualTLSVerifiesTheHostName(t *testing.T) {
+	cert := redisservers.NewCertificate(t) // for 127.0.0.1 only
+	_, addr := redisservers.StartTLS(t, cert)
+	pool, err := OpenMutualTLS([]string{strings.Replace(addr, "127.0.0.1", "localhost", 1)}, cert.File, cert.File, cert.KeyFile,
+		redlock.WithBestEffort(), redlock.WithLogger(nil))
+	require.NoError(t, err)
+	defer pool.Close()
+	health, err := pool.Check(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, health.Votes())
+	require.Contains(timing.Sensitive(t), health.Nodes[0].Problem, "wanted to match localhost")
 }

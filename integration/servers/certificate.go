@@ -31,18 +31,26 @@ func NewCertificate(t testing.TB) Certificate { return NewCertificateFor(t, 24*t
 func NewCertificateFor(t testing.TB, validity time.Duration) Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	return selfSign(t, key, validity)
+	return selfSign(t, key, "cluster", validity)
+}
+
+// NewNamedCertificate is NewCertificate with a common name. A server tells the certificates that it
+// trusts apart by their names.
+func NewNamedCertificate(t testing.TB, name string) Certificate {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	require.NoError(t, err)
+	return selfSign(t, key, name, 24*time.Hour)
 }
 
 // NewRSACertificate is NewCertificate with an RSA key, which makes handshakes costly for a server.
 func NewRSACertificate(t testing.TB, bits int) Certificate {
 	key, err := rsa.GenerateKey(rand.Reader, bits)
 	require.NoError(t, err)
-	return selfSign(t, key, 24*time.Hour)
+	return selfSign(t, key, "cluster", 24*time.Hour)
 }
 
-func selfSign(t testing.TB, key crypto.Signer, validity time.Duration) Certificate {
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: "cluster"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+func selfSign(t testing.TB, key crypto.Signer, name string, validity time.Duration) Certificate {
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(validity), IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	require.NoError(t, err)
