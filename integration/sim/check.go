@@ -262,13 +262,14 @@ func (k *checker) back(h *hold, now time.Time) {
 	h.over = !valid
 }
 
-// slept checks that a suspension longer than the TTL has ended all locks of a machine.
-func (k *checker) slept(c *client) {
+// slept checks that a suspension of d, longer than the TTL, has ended all locks of a machine. With
+// best effort, a lease is its own TTL.
+func (k *checker) slept(c *client, d time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
 	for _, h := range k.held {
-		if h.c == c && h.valid(now) {
+		if h.c == c && h.valid(now) && (!c.w.plan.BestEffort || h.root.longestLease() < d) {
 			k.violate(ruleSuspend, "%v", h)
 		}
 	}

@@ -13,7 +13,7 @@ var machineFaults = []fault{
 		x.logf("%s suspended for %v", c.name, d)
 		c.machine.suspend(d)
 		if d > x.w.plan.TTL {
-			x.w.check.slept(c)
+			x.w.check.slept(c, d)
 		}
 		return true
 	}},
@@ -23,7 +23,7 @@ var machineFaults = []fault{
 			if c.calls.Load() > 0 {
 				x.logf("%s suspended in a call for %v", c.name, d)
 				c.machine.suspend(d)
-				x.w.check.slept(c)
+				x.w.check.slept(c, d)
 				return true
 			}
 			if !sleep(x.w.ctx, x.w.plan.Delay/2) {

@@ -95,12 +95,16 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	return true
 }
 
-// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard. A
-// cluster that is down refuses it.
+// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard, if
+// there is one. A cluster that is down refuses it.
 func (n *node) mark(resource, id string, least time.Duration) (_ time.Duration, ok bool) {
 	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 	keys := []string{n.keyspace().Lock(resource), n.keyspace().Readers(resource)}
-	reply := n.master().Eval(protocol.RevokeScript().Source, keys, id, millis(least), millis(n.w.plan.TTL))
+	most := n.w.plan.TTL
+	if n.w.plan.BestEffort {
+		most = 365 * 24 * time.Hour // as "redlock release" has it: a holder trusts its whole lease
+	}
+	reply := n.master().Eval(protocol.RevokeScript().Source, keys, id, millis(least), millis(most))
 	lasts, err := time.ParseDuration(reply.Text + "ms")
 	if err != nil && !strings.HasSuffix(reply.Text, "the cluster is down") {
 		n.w.check.report(ruleRefused, "revoking %q on %s: %s", resource, n.name, reply.Text)
