@@ -262,14 +262,13 @@ func (k *checker) back(h *hold, now time.Time) {
 	h.over = !valid
 }
 
-// slept checks that a suspension of d, longer than the TTL, has ended all locks of a machine. With
-// best effort, a lease is its own TTL.
+// slept checks that a suspension of d, longer than the TTL, has ended the locks of a machine.
 func (k *checker) slept(c *client, d time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
 	for _, h := range k.held {
-		if h.c == c && h.valid(now) && (!c.w.plan.BestEffort || h.root.longestLease() < d) {
+		if h.c == c && h.valid(now) && h.longestTTL() < d {
 			k.violate(ruleSuspend, "%v", h)
 		}
 	}

@@ -98,8 +98,8 @@ func (k *checker) interrupted(h *hold) {
 func (k *checker) punctual(h *hold) {
 	now, disturbed := k.w.now(), k.since(h)
 	allowed := time.Millisecond
-	if now-disturbed < 2*k.tick() {
-		allowed = k.tick()
+	if now-disturbed < 2*h.tick() {
+		allowed = h.tick()
 	}
 	allowed += h.c.machine.overrun() // the pool has taken that off the validity
 	if late := now - max(now+time.Until(h.ValidUntil()), disturbed); late > allowed && !h.late && !h.clouded() && !h.corrected() {
@@ -168,7 +168,7 @@ func (k *checker) told(h *hold, now time.Time) {
 	default:
 	}
 	over := k.w.now() - max(k.w.now()+h.ValidUntil().Sub(now), k.since(h))
-	if over > k.tick() {
+	if over > h.tick() {
 		h.late = true
 		k.violate(ruleTold, "%v, over for %v", h, over)
 	}
@@ -188,7 +188,7 @@ func (k *checker) since(h *hold) time.Duration {
 }
 
 // tick returns how late a process may notice the end of a lock if it did not run at that moment: a
-// tick of the pool's longest TTL.
-func (k *checker) tick() time.Duration {
-	return max(time.Millisecond, min(time.Second, k.w.plan.TTL/10)) + 2*time.Millisecond
+// tick of its longest TTL.
+func (h *hold) tick() time.Duration {
+	return max(time.Millisecond, min(time.Second, h.longestTTL()/10)) + 2*time.Millisecond
 }

@@ -65,6 +65,14 @@ func (h *hold) leaseLeft() time.Duration {
 	return root.longestLease() - min(h.c.w.now()-root.got, root.extended.ago().Abs())
 }
 
+// longestTTL returns the longest TTL that the lock may have. With best effort, a lease is its own TTL.
+func (h *hold) longestTTL() time.Duration {
+	if h.c.w.plan.BestEffort {
+		return max(h.c.w.plan.TTL, h.root.longestLease())
+	}
+	return h.c.w.plan.TTL
+}
+
 // isOpen returns whether the handle still has a part in its lock. It may after its caller is done,
 // while Handoff is under way.
 func (h *hold) isOpen() bool { return h.Context().Err() == nil || h.inGrace() }

@@ -29,7 +29,7 @@ func (k *checker) warned(h *hold, now time.Time) {
 		return
 	}
 	due := k.w.now() + h.ValidUntil().Sub(now) - graceOf(h)
-	if late := k.w.now() - max(due, h.got, k.since(h)); late > k.tick() {
+	if late := k.w.now() - max(due, h.got, k.since(h)); late > h.tick() {
 		k.violate(ruleGrace, "%v, with a grace of %v", h, graceOf(h))
 	}
 }
