@@ -31,6 +31,9 @@
 //   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you
 //     use WithIdleLimit(0).
 //
+// A database that imitates PostgreSQL but lacks pg_export_snapshot cannot show that no savepoint is
+// open. There a transaction whose ctx has ended is never committed, and its error says so.
+//
 // [complete example]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-ledger
 // [rules for your code]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#rules-for-your-code
 package fencesql

@@ -55,7 +55,8 @@ func (l *Locks) Begin(ctx context.Context, name string) (value string, err error
 }
 
 // Finish replaces a mutex with WithValue, its work and its Unlock. After ErrHandoffSpent, work has
-// not run in this call: the value was used before, or has expired.
+// not run in this call: the value was used before, or has expired. Retry after ErrHeld and
+// ErrNoQuorum.
 func (l *Locks) Finish(ctx context.Context, value string, work func(context.Context) error) error {
 	lock, err := l.Pool.Adopt(ctx, value, redlock.WithLease(5*time.Minute))
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // exclusion survives that, as it survives any loss of data in a restart. Minimum holds do not.
 
 const adviceOnReplay = "its default user may not write the keys of locks, so a restart can drop them from the AOF, and a job with a " +
-	`minimum hold can run again: give all clients other users, and configure "user default off ~* &* +@all"`
+	`minimum hold can run again: give all clients, replicas and Sentinels other users, and configure "user default off ~* &* +@all"`
 
 // mayDryRun is a script that returns 1 if its user may run ACL DRYRUN. To send that command and be
 // refused would leave an entry in ACL LOG, which security teams watch.
