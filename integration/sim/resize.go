@@ -47,8 +47,20 @@ func (c *client) resize(r *rand.Rand, h *hold, calls int) {
 		d := between(r, p.TTL/4, pick(r, []time.Duration{p.TTL / 2, p.TTL, 2 * p.TTL}))
 		c.w.check.resizing(h, d)
 		ctx, cancel := context.WithTimeout(always, between(r, 0, 4*p.NodeTimeout))
-		_ = h.ExtendFor(ctx, d)
+		if h.ExtendFor(ctx, d) != nil {
+			c.w.check.notResized(h)
+		}
 		cancel()
+	}
+}
+
+// notResized notes that ExtendFor has failed, after which only ValidUntil counts. That is short of
+// both leases if the old one lived by renewals, and the new one does not.
+func (k *checker) notResized(h *hold) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if left := time.Until(h.ValidUntil()); left > 0 && h.root.longestLease() > h.c.guard {
+		h.root.resized.shortest.Store(int64(min(h.root.shortestLease(), k.w.now()+left-h.began)))
 	}
 }
 
