@@ -36,7 +36,15 @@ type Options struct {
 	// Unfinished is the reason if the run was not finished. Such a run proves nothing, even if all
 	// promises were kept.
 	Unfinished string
-	Names      map[string]string // short names of nodes, by the Node of the records
+	// Skipped is the reason if the run was not begun. The page lists it, and draws nothing.
+	Skipped string
+	// Findings are what a reader asks first, such as what has failed. They stand in a table at the top
+	// of the page, with a column for each name.
+	Findings []Fact
+	// From is when the pictures and the list of events begin, on the history's clock. It is ignored
+	// if there is an Err, whose cause may be earlier.
+	From  time.Duration
+	Names map[string]string // short names of nodes, by the Node of the records
 	// Err is the result of the history's checks; the page shows each *redlocktest.Violation in it.
 	Err   error
 	Facts []Fact   // more numbers
@@ -95,6 +103,8 @@ type page struct {
 	AllKept    bool
 	Unfinished bool // at least one section is unfinished
 	Kept, All  int
+	Skipped    int       // sections
+	Columns    []string  // the names of all findings
 	Sections   []section // in place of those of Page
 }
 
@@ -103,11 +113,23 @@ type section struct {
 	Promises        []Promise
 	Broken          bool
 	Unfinished      string
+	Skipped         string
+	Findings        []Fact
 	Violations      []string
 	Facts           []Fact
 	Pictures        []drawn
 	Events          []event
 	More            int // how many events are not listed
+}
+
+// Finding returns the value of the finding with this name; "" if there is none.
+func (s section) Finding(name string) string {
+	for _, f := range s.Findings {
+		if f.Name == name {
+			return f.Value
+		}
+	}
+	return ""
 }
 
 type drawn struct {
@@ -135,23 +157,39 @@ func (in Page) Write(w io.Writer) error {
 		if err != nil {
 			return err
 		}
-		for _, promise := range sec.Promises {
-			p.All++
-			if promise.Kept {
-				p.Kept++
-			}
-		}
-		p.AllKept = p.AllKept && !sec.Broken
-		p.Unfinished = p.Unfinished || sec.Unfinished != ""
-		p.Sections = append(p.Sections, sec)
+		p.add(sec)
 	}
 	return pageTemplate.Execute(w, p)
+}
+
+// add adds a section, and counts it for the top of the page.
+func (p *page) add(sec section) {
+	for _, promise := range sec.Promises {
+		p.All++
+		if promise.Kept {
+			p.Kept++
+		}
+	}
+	for _, f := range sec.Findings {
+		if !slices.Contains(p.Columns, f.Name) {
+			p.Columns = append(p.Columns, f.Name)
+		}
+	}
+	if sec.Skipped != "" {
+		p.Skipped++
+	}
+	p.AllKept = p.AllKept && !sec.Broken
+	p.Unfinished = p.Unfinished || sec.Unfinished != ""
+	p.Sections = append(p.Sections, sec)
 }
 
 // compose makes one section.
 func compose(id string, in Section) (section, error) {
 	o := in.Options
-	s := section{ID: id, Title: cmp.Or(o.Title, "History"), Text: o.Text, Promises: o.Promises, Unfinished: o.Unfinished}
+	s := section{ID: id, Title: cmp.Or(o.Title, "History"), Text: o.Text, Promises: o.Promises, Unfinished: o.Unfinished, Findings: o.Findings}
+	if o.Skipped != "" {
+		return section{Title: s.Title, Skipped: o.Skipped}, nil
+	}
 	if err := in.History.Err(); err != nil {
 		return s, err
 	}
@@ -168,6 +206,10 @@ func compose(id string, in Section) (section, error) {
 	s.Facts = append(factsOf(in.History.Summary()), o.Facts...)
 	if len(records) == 0 {
 		return s, nil
+	}
+	if o.Err == nil && st.from < o.From && o.From < st.to {
+		st.from = o.From
+		records = slices.DeleteFunc(slices.Clone(records), func(r redlocktest.Record) bool { return r.At < o.From })
 	}
 	// Leave some space after the last record.
 	all := Window{From: st.from, To: st.to + (st.to-st.from)/60}

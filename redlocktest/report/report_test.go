@@ -260,8 +260,8 @@ func TestSeveralHistoriesShareAPage(t *testing.T) {
 	var b strings.Builder
 	require.NoError(t, WriteAll(&b, "Both", "", []Section{{story1(), Options{Title: "one", Promises: []Promise{{"x", false}}}}, {story1(), Options{Title: "two"}}}))
 	require.Len(t, picturesOf(b.String()), 2)
-	require.Contains(t, b.String(), `<a href="#s1">one</a> <span class="bad">`)
-	require.Contains(t, b.String(), `<a href="#s2">two</a> <span class="good">`)
+	require.Contains(t, b.String(), `<a href="#s1">one</a></th><td><span class="bad">`)
+	require.Contains(t, b.String(), `<a href="#s2">two</a></th><td><span class="good">`)
 	ids := map[string]bool{}
 	for _, m := range regexp.MustCompile(` id="([^"]*)"`).FindAllStringSubmatch(b.String(), -1) {
 		require.False(t, ids[m[1]], "twice: %s", m[1])
