@@ -19,7 +19,7 @@ type Slot struct {
 // clients would disagree. Slots that are evenly apart are on different masters if those own equal
 // ranges.
 func SlotOf(prefix Keyspace, vote, votes int) Slot {
-	number := (int(crc16(prefix)) + vote*Slots/votes) % Slots
+	number := (prefix.FirstSlot() + vote*Slots/votes) % Slots
 	var digits [8]byte
 	for n := int64(0); ; n++ { // every slot has a tag below 110 000
 		if tag := strconv.AppendInt(digits[:0], n, 10); int(crc16(tag))%Slots == number {
@@ -27,6 +27,9 @@ func SlotOf(prefix Keyspace, vote, votes int) Slot {
 		}
 	}
 }
+
+// FirstSlot returns the number of the first vote's slot, from which the others follow.
+func (k Keyspace) FirstSlot() int { return int(crc16(k)) % Slots }
 
 // InCluster returns whether s is a slot at all.
 func (s Slot) InCluster() bool { return s.Tag != "" }

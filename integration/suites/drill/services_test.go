@@ -165,12 +165,8 @@ func TestAFailoverInAClusterCostsAServiceNothing(t *testing.T) {
 			t.Parallel()
 			c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1})
 			s := newService(t, []string{c.URL(3)}, longGuard)
-			promote := "case {addr} in"
-			for _, m := range c.Masters() {
-				promote += fmt.Sprintf(" %s) redis-cli -u redis://%s cluster failover;;", m.Addr(), m.Replicas()[0].Addr())
-			}
 			drill := func() {
-				launch(t, "failover --settle 0 --failover 2s"+roomy, "--nodes", c.URL(3), "--failover-cmd", promote+" esac").RequireExit(cli.ExitOK)
+				launch(t, "failover --settle 0 --failover 2s"+roomy, "--nodes", c.URL(3), "--failover-cmd", promoteReplica(c)).RequireExit(cli.ExitOK)
 				s.requireVotes()
 			}
 			if busy {

@@ -141,6 +141,9 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 	})
 	s.waitFor("pending events", time.Second, func() bool { return len(s.events) == 0 })
 	s.connected = true
+	if ok && s.allVoted == 0 {
+		s.allVoted = s.history.Now()
+	}
 	if !ok && s.ctx.Err() == nil {
 		return fmt.Errorf("the drill has not begun, because not all nodes answer and have a vote: %s", s.names.Replace(why))
 	}

@@ -6,7 +6,8 @@
 // introduction and summary are in tour.go.
 //
 // On the user's nodes, a drill looks after the services that share the servers: services.go says
-// how, and pace.go when. evidence.go has what stands beside the verdict.
+// how, and pace.go when. watch.go measures what the faults do to them. account.go says what has
+// happened in a scenario, and evidence.go has what stands beside the verdict.
 package drill
 
 import (
@@ -90,10 +91,11 @@ It ignores REDLOCK_NODES, so that it cannot reach production by accident.
 An ACL must allow its keys: ~lock:drill:*, or ~{*}lock:drill:* in a cluster.
 
 It first checks your services' --prefix as redlock doctor does, and shows the
-warnings with its verdict. If those services have a restart guard and exactly
-these nodes, it does what redlock ready does before and after it stops or fails
-over a server. Without their votes it stops nothing more, and is not finished.
-Otherwise it writes nothing under that prefix, and relies on --settle.
+warnings with its verdict. In a cluster, it uses their slots. If those services
+have a restart guard and exactly these nodes, it does what redlock ready does
+whenever it stops or fails over a server, and reports whether they could lock
+and when they recovered. Without their votes it stops nothing more, and is not
+finished. Otherwise it writes nothing under that prefix, and relies on --settle.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,
@@ -117,7 +119,7 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	f := cmd.Flags()
 	o.flags = f
 	o.nodes.Register(f)
-	f.StringVar(&o.prefix, "prefix", cli.DefaultPrefix, "key prefix of the services on your nodes; the drill's own keys do not depend on it")
+	f.StringVar(&o.prefix, "prefix", cli.DefaultPrefix, "key prefix of the services on your nodes; the drill's own keys are under lock:drill:")
 	f.DurationVar(&o.ttl, "ttl", drillTTL, "the lock's TTL; a scenario takes about five times as long")
 	f.DurationVar(&o.nodeTimeout, "node-timeout", 0, "how long a node may take to answer, at most a quarter of the TTL "+
 		"(default 250ms, or 3s for a node that the quorum needs, within that limit)")
@@ -156,6 +158,7 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	nodes.Prefix = o.prefix
 	if len(nodes.URLs) == 0 && o.nodesFile != nil {
 		// An unset variable must not make a drill of other nodes pass.
 		return cli.Usagef("--nodes-file is empty: name a file, or leave the flag out to use embedded nodes")

@@ -20,6 +20,7 @@ type evidence struct {
 	Embedded   bool          `json:"embedded"`
 	Nodes      []drilledNode `json:"nodes,omitempty"`    // the user's
 	Services   *servicesJSON `json:"services,omitempty"` // on the user's nodes
+	Skipped    []skip        `json:"skipped,omitempty"`
 	NotCovered []string      `json:"not_covered"`
 	Warnings   []string      `json:"warnings,omitempty"`
 }
@@ -30,6 +31,12 @@ type drilledNode struct {
 	Master  string `json:"master,omitempty"`  // its address, if a cluster or Sentinels name it
 	Version string `json:"version,omitempty"` // of the server
 	hasAOF  bool
+}
+
+// skip is the scenarios that were skipped for one reason.
+type skip struct {
+	Names  []string `json:"names"`
+	Reason string   `json:"reason"`
 }
 
 type servicesJSON struct {
@@ -62,10 +69,7 @@ func (e *evidence) setUserNodes(nodes []drilledNode, p *pace, planned []scenario
 		e.addPace(p)
 	}
 	if slices.ContainsFunc(planned, scenario.failsOver) {
-		e.NotCovered = append(e.NotCovered, "a replica that lags, or an old master that is cut off, unless --failover-cmd causes that")
-		if v.areGuarded() && v.spareNodes() == 0 {
-			e.warn("your services need every node, so a failover can stop their new locks for %v", v.restartDelay())
-		}
+		e.addFailover(v)
 	}
 	forgetful := slices.DeleteFunc(slices.Clone(nodes), func(n drilledNode) bool { return n.hasAOF })
 	if len(forgetful) >= majorityOf(len(nodes)) && slices.ContainsFunc(planned, func(sc scenario) bool { return sc.restartsMost }) {
@@ -74,12 +78,28 @@ func (e *evidence) setUserNodes(nodes []drilledNode, p *pace, planned []scenario
 	e.Warnings = append(e.Warnings, v.warnings...)
 }
 
+// addFailover says what a failover of the last node covers, and what it costs.
+func (e *evidence) addFailover(v *services) {
+	e.NotCovered = append(e.NotCovered, "a replica that lags, or an old master that is cut off, unless --failover-cmd causes that")
+	last := v.nodes.Len() - 1
+	if last > 0 {
+		e.NotCovered = append(e.NotCovered, fmt.Sprintf("a failover of another node than node %d", last+1))
+	}
+	if v.hasStoredSettings() && v.spareNodes() == 0 {
+		e.warn("your services need every node, so a failover can stop their new locks for %v", v.restartDelay())
+	}
+	if v.kind == unknownServices && v.nodes.Targets[last].Slot.InCluster() {
+		e.warn("the drill fails over a shard of the key prefix %q, and cannot confirm that your services lock there", v.prefix())
+	}
+}
+
 // addPace says which services the drill protects from the faults of their servers.
 func (e *evidence) addPace(p *pace) {
 	switch v := p.services; {
 	case v.kind == guardedServices:
 		e.Services.Text += "; the drill waits for their votes before and after each fault"
-		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards")
+		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards",
+			"locks that your services already held: the drill measures whether they could take new ones")
 	case v.kind == bestEffortServices: // these need no vote
 	case v.hasStoredSettings():
 		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
@@ -87,6 +107,30 @@ func (e *evidence) addPace(p *pace) {
 	default:
 		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
 			"if they use best effort, the result does not hold for them", p.settle)
+	}
+}
+
+// addSurvivors warns of nodes that --stop-cmd has made unreachable, but not ended.
+func (e *evidence) addSurvivors(nodes []int) {
+	for _, i := range nodes {
+		e.warn("node %d came back as the same process, so --stop-cmd only paused or isolated it: the result does not cover a crash or a restart", i+1)
+	}
+}
+
+// addOutcomes adds the scenarios that were skipped, and those that stopped the services.
+func (e *evidence) addOutcomes(outcomes []outcome) {
+	for _, out := range outcomes {
+		if got := out.account.Services; got != nil && got.Locking == lockingStalled {
+			e.warn("in %s, your services could take no new lock for %v", out.name, *got.LongestWait)
+		}
+		if out.skipped == "" {
+			continue
+		}
+		i := slices.IndexFunc(e.Skipped, func(s skip) bool { return s.Reason == out.skipped })
+		if i < 0 {
+			i, e.Skipped = len(e.Skipped), append(e.Skipped, skip{Reason: out.skipped})
+		}
+		e.Skipped[i].Names = append(e.Skipped[i].Names, out.name)
 	}
 }
 
@@ -104,11 +148,14 @@ func (e *evidence) addFaults(p *pace, advice string) {
 	}
 }
 
+// warn adds a warning, unless it is there.
 func (e *evidence) warn(format string, args ...any) {
-	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(e.Warnings, text) {
+		e.Warnings = append(e.Warnings, text)
+	}
 }
 
-// facts returns all but the warnings, for people.
+// facts returns all but the skipped scenarios and the warnings, for people.
 func (e *evidence) facts() []report.Fact {
 	facts := append(e.subject(),
 		report.Fact{Name: "began", Value: e.Began.Format("2006-01-02 15:04:05 MST (-07:00)")},
@@ -137,7 +184,7 @@ func (e *evidence) subject() (facts []report.Fact) {
 	return append(facts, report.Fact{Name: "services", Value: e.Services.Text})
 }
 
-// print prints facts and the warnings, and an empty line.
+// print prints facts, the skipped scenarios and the warnings, and an empty line.
 func (e *evidence) print(line *timeline, facts []report.Fact) {
 	const nameWidth = len("not covered")
 	row := func(style, name, text string) {
@@ -148,6 +195,9 @@ func (e *evidence) print(line *timeline, facts []report.Fact) {
 	}
 	for _, f := range facts {
 		row(plain, f.Name, f.Value)
+	}
+	for _, s := range e.Skipped {
+		row(yellow, "SKIPPED", strings.Join(s.Names, ", ")+": "+s.Reason)
 	}
 	for _, text := range e.Warnings {
 		row(red, "WARNING", text)

@@ -11,6 +11,15 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
+// These faults of a history reach all clients of a server.
+const (
+	nodeStopped = "stopped"
+	clockSet    = "clock set"
+	// failedOver lasts until the new master votes: a lock may live on the old master for a while,
+	// and be lost only then.
+	failedOver = "failed over"
+)
+
 // stop stops nodes, and prints that. It stops none while another node does not answer, or after an
 // interrupt.
 func (s *scenarioRun) stop(nodes ...int) error {
@@ -38,7 +47,7 @@ func (s *scenarioRun) stopNode(i int) error {
 	}
 	s.pace.noteFault()
 	s.stopped[i] = true // even if the command fails, because it may have stopped the node
-	s.record(redlocktest.Fault, "stopped", i, nil)
+	s.record(redlocktest.Fault, nodeStopped, i, nil)
 	return s.nodes.stop(i)
 }
 
@@ -80,18 +89,19 @@ func (s *scenarioRun) start(nodes ...int) error {
 		if err := s.showWhile("the node to start", func() error { return s.startNode(i) }); err != nil {
 			return err
 		}
-		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "it has no vote for a TTL, because it may have forgotten locks"+tookText(began))
+		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "the drill's clients give it no vote for a TTL: it may have forgotten locks"+tookText(began))
 	}
 	return nil
 }
 
 // startNode starts a stopped node, and records that.
 func (s *scenarioRun) startNode(i int) error {
+	s.watch.noteRepair()
 	if err := s.nodes.start(i); err != nil {
 		return err
 	}
 	delete(s.stopped, i)
-	s.record(redlocktest.Healed, "stopped", i, nil)
+	s.record(redlocktest.Healed, nodeStopped, i, nil)
 	return nil
 }
 

@@ -21,10 +21,11 @@ import (
 
 // outcomeJSON is an outcome as --json writes it.
 type outcomeJSON struct {
-	Name     string               `json:"name"`
-	Verdict  string               `json:"verdict"` // pass, fail, skipped, incomplete
-	Reason   string               `json:"reason,omitempty"`
-	Seconds  float64              `json:"seconds"`
+	Name    string  `json:"name"`
+	Verdict string  `json:"verdict"` // pass, fail, skipped, incomplete
+	Reason  string  `json:"reason,omitempty"`
+	Seconds float64 `json:"seconds"`
+	account
 	Promises []promiseJSON        `json:"promises,omitempty"`
 	Numbers  *redlocktest.Summary `json:"numbers,omitempty"`
 }
@@ -37,7 +38,7 @@ type promiseJSON struct {
 
 func jsonOf(out outcome) outcomeJSON {
 	v := outcomeJSON{Name: out.name, Verdict: strings.ToLower(string(out.verdict())), Reason: out.skipped,
-		Seconds: out.took.Round(time.Millisecond).Seconds()}
+		Seconds: out.took.Round(time.Millisecond).Seconds(), account: out.account}
 	if out.err != nil {
 		v.Reason = cli.Reason(out.err)
 	}
@@ -79,14 +80,14 @@ func (o *drillOptions) write(outcomes []outcome) error {
 func (o *drillOptions) writeReport(outcomes []outcome) error {
 	page := report.Page{Title: "redlock drill", Text: fmt.Sprintf("What a lock does while nodes fail. TTL %v.", o.ttl),
 		Facts: o.evidence.facts(), Warnings: o.evidence.Warnings}
+	if !o.evidence.Embedded {
+		page.Text += " The promises and pictures are those of the drill's own clients, whose restart delay is not that of your services."
+	}
 	for _, out := range outcomes {
-		if out.skipped != "" {
-			page.Text += fmt.Sprintf(" Skipped %s (%s).", out.name, out.skipped)
+		opts := report.Options{Title: out.name, Text: out.text, Names: map[string]string{}, Err: out.violation, Skipped: out.skipped, From: out.allVoted}
+		if out.history != nil {
+			opts.Findings = out.account.findings()
 		}
-		if out.history == nil && out.err == nil {
-			continue
-		}
-		opts := report.Options{Title: out.name, Text: out.text, Names: map[string]string{}, Err: out.violation}
 		if out.err != nil {
 			opts.Unfinished = oneLine(out.err)
 		}

@@ -19,6 +19,7 @@ type keyspace struct {
 	Nodes    int
 	Guard    time.Duration // WithRestartGuard of the clients
 	Failover time.Duration // WithFailover of the clients; 0: the nodes have no replicas
+	Salt     int           // chooses the slots in a cluster; 0 elsewhere
 }
 
 func (k keyspace) keys() protocol.Keyspace {
@@ -26,7 +27,19 @@ func (k keyspace) keys() protocol.Keyspace {
 	if k.Failover > 0 {
 		name += "-" + k.Failover.String()
 	}
+	if k.Salt > 0 {
+		name += fmt.Sprintf("-%d", k.Salt)
+	}
 	return protocol.Keyspace(name + ":")
+}
+
+// onSlotsOf returns k with a salt that gives it the same slots in a cluster as the services' prefix.
+// So the drill's faults hit their shards, however the slots are spread. One salt in 16384 fits.
+func (k keyspace) onSlotsOf(services protocol.Keyspace) keyspace {
+	for k.Salt = 1; k.keys().FirstSlot() != services.FirstSlot(); {
+		k.Salt++
+	}
+	return k
 }
 
 // options returns the pool's options for a client of the keyspace. The library logs nothing,

@@ -24,6 +24,8 @@ type outcome struct {
 	results    []result
 	nodes      []string // addresses
 	history    *redlocktest.History
+	allVoted   time.Duration // on the history's clock; 0 if the nodes never did
+	account    account
 	skipped    string // why it did not run
 	violation  error  // the rules that the history breaks
 	err        error  // why it was not finished
@@ -72,6 +74,7 @@ func verdictOf(outcomes []outcome) (all verdict, unfinished error) {
 // finish prints the evidence and the last line, writes the files, and returns the error with the
 // exit code.
 func (o *drillOptions) finish(line *timeline, outcomes []outcome, took time.Duration, interrupted bool) error {
+	o.evidence.addOutcomes(outcomes)
 	o.conclude(line)
 	total, unfinished := verdictOf(outcomes)
 	printSummary(line, total, outcomes, took)

@@ -38,13 +38,14 @@ func (p *pace) recoveryTime() time.Duration {
 	return p.services.restartDelay()
 }
 
-// refusal returns why the services cannot bear a scenario that a majority would; "" if they can.
+// refusal returns why the services cannot bear a scenario; "" if they can. If they use only some of
+// the drill's nodes, any stopped node may be theirs.
 func (p *pace) refusal(sc scenario) string {
 	v := p.services
-	if !v.areGuarded() || p.allowOutage || sc.maxStopped == nil || sc.maxStopped(v.agreed.Nodes) <= v.spareNodes() {
+	if v == nil || !v.hasStoredSettings() || p.allowOutage || sc.maxStopped == nil || sc.maxStopped(v.nodes.Len()) <= v.spareNodes() {
 		return ""
 	}
-	return fmt.Sprintf("your services need %d of %d nodes, so they would get no locks: give --allow-outage if they may fail",
+	return fmt.Sprintf("your services need %d of %d nodes, so they could be left without locks: give --allow-outage if they may fail",
 		v.agreed.Need, v.agreed.Nodes)
 }
 

@@ -23,7 +23,7 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 	}
 	line := newTimeline(w, o.log)
 	if len(nodes.URLs) > 0 {
-		if err := o.prepare(ctx, line, nodes, chosen, all); err != nil {
+		if chosen, err = o.prepare(ctx, line, nodes, chosen, all); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	}
 	defer f.Close()
 	if out.skipped = o.skipReason(sc, f); out.skipped != "" {
-		line.text(plain, "%*s  skipped: %s", timeWidth, "", out.skipped)
+		line.text(yellow, "%*s  skipped: %s", timeWidth, "", out.skipped)
 		return out
 	}
 	out.nodes = addresses(f)
@@ -107,7 +107,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	if out.history != nil && ctx.Err() == nil && out.history.Summary().Acquired > 0 {
 		out.violation = s.checkHistory(out.history)
 	}
-	out.results = s.results
+	out.results, out.allVoted = s.results, s.allVoted
 	if out.history != nil && (out.err != nil || !out.kept()) {
 		s.reportBusyMachine(out.history)
 	}
@@ -119,6 +119,16 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	}
 	if ctx.Err() != nil && (out.err == nil || errors.Is(out.err, ctx.Err())) {
 		out.err = errInterrupted
+	}
+
+	// 5. Say what has happened.
+	if out.history != nil {
+		out.account.Faults = faultsIn(out.history.Records(), out.nodes)
+	}
+	out.account.Services = s.impactOnServices(out.account.Faults)
+	line.facts(out.account.findings())
+	if users, real := f.(*userNodes); real {
+		o.evidence.addSurvivors(users.survived)
 	}
 	return out
 }
@@ -142,7 +152,9 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	func() {
 		defer func() { startErr = s.startStopped() }() // also after a panic
 		if sc.disturbsServers() {
-			err = s.beforeFault()
+			if err = s.beforeFault(); err == nil {
+				err = s.watchServices()
+			}
 		}
 		if err == nil {
 			err = sc.run(s)
@@ -181,9 +193,8 @@ func (s *scenarioRun) printIntro(sc scenario) {
 // milder than real ones.
 func (s *scenarioRun) printSharing() {
 	if s.nodes.servers() < s.nodes.Len() {
-		s.timeline.text(plain, "The drill's %d slots are on only %d of the masters, so one real failure can take several votes. Your own locks have",
+		s.timeline.text(plain, "The %d slots are on only %d of the masters, so one real failure can take several votes.",
 			s.nodes.Len(), s.nodes.servers())
-		s.timeline.text(plain, "other slots: redlock doctor checks those.")
 	}
 }
 

@@ -9,33 +9,35 @@ import (
 
 // What a drill finds out about the user's nodes before its first fault.
 
-// prepare checks that the scenarios can run on the user's nodes, and surveys these.
-func (o *drillOptions) prepare(ctx context.Context, line *timeline, list cli.NodeList, chosen []scenario, all bool) error {
-	// The probe has the slots of failover.
-	probe, err := openUserNodes(ctx, list, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.pace.allowOutage)
+// prepare checks that the scenarios can run on the user's nodes, and surveys these. It returns
+// the scenarios with their stand-ins.
+func (o *drillOptions) prepare(ctx context.Context, line *timeline, list cli.NodeList, chosen []scenario, all bool) ([]scenario, error) {
+	probe, err := openUserNodes(ctx, list, keyspace{Guard: o.ttl}, o.commands, o.pace.allowOutage)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer probe.Close()
+	chosen = withStandIns(chosen, probe.Len())
 	if _, err := o.possible(chosen, probe, all); err != nil { // wrong arguments wait for no node
-		return err
+		return nil, err
 	}
 	if o.pace.services, err = o.surveyServices(ctx, line, list); err != nil {
-		return err
+		return nil, err
 	}
 	planned, err := o.possible(chosen, probe, all)
 	if err == nil {
 		o.evidence.setUserNodes(probe.describe(ctx), &o.pace, planned)
 	}
-	return err
+	return chosen, err
 }
 
 // possible returns the scenarios that can run. It returns an error if one that the user has named
-// cannot, because a pipeline must not take that for a success. With "all", one is enough.
+// cannot, because a pipeline must not take that for a success. With "all", one is enough. A
+// stand-in counts for its scenario.
 func (o *drillOptions) possible(chosen []scenario, f *userNodes, all bool) (can []scenario, _ error) {
 	for _, sc := range chosen {
 		switch why := o.skipReason(sc, f); {
-		case why != "" && !all:
+		case why != "" && !all && !sc.needsStandIn(f.Len()):
 			return nil, cli.Usagef("%s: %s", sc.name, why)
 		case why != "":
 		case sc.disturbsServers() && !hasShell():
@@ -60,7 +62,6 @@ func (o *drillOptions) skipReason(sc scenario, f nodeSet) string {
 // surveyServices finds out who else uses the user's nodes.
 func (o *drillOptions) surveyServices(ctx context.Context, line *timeline, list cli.NodeList) (*services, error) {
 	defer line.await("the nodes to answer", 0)()
-	list.Prefix = o.prefix
 	v, err := surveyServices(ctx, list, o.failover, o.nodeTimeout)
 	if ctx.Err() != nil {
 		return nil, cli.ExitWith(cli.ExitInterrupted, errInterrupted)

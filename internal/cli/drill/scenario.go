@@ -37,6 +37,11 @@ type scenarioRun struct {
 	names     *strings.Replacer // addresses to "node 1"
 	failures  int               // renewals that failed in a row
 	results   []result
+	allVoted  time.Duration // on the history's clock: when connected was first set
+
+	// These are nil unless the scenario disturbs the servers of guarded services.
+	watch        *watch
+	servicesPool *redlock.Pool
 }
 
 // clientEvent is an event of one client's pool.
@@ -51,8 +56,12 @@ var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
 func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl time.Duration, p *pace, h *redlocktest.History, path string) *scenarioRun {
+	space := keyspace{Nodes: f.Len(), Guard: ttl}
+	if o, real := f.(*userNodes); real {
+		space = o.space
+	}
 	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, pace: p, history: h, path: path, resource: newResource(),
-		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]string{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
+		keyspace: space, keyspaces: map[keyspace]string{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
 		timeline: line, names: shortNames(addresses(f))}
 }
 

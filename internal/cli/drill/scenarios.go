@@ -16,6 +16,7 @@ type scenario struct {
 	name, text    string
 	needs         []capability
 	singleNode    bool            // one node is enough
+	standIn       string          // the scenario to play instead where only one node may fail
 	pausesProcess bool            // it pauses a process with SIGSTOP
 	restartsMost  bool            // it restarts a majority, together or in turn
 	maxStopped    func(n int) int // how many of n nodes it stops at the same time; nil: none
@@ -46,8 +47,8 @@ func ttls(k int) estimator {
 var scenarios = []scenario{
 	{name: "one-node", text: "one node is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: one,
 		estimate: ttls(5), run: withContender(stopNodes(one))},
-	{name: "two-nodes", text: "the largest minority of the nodes is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: minorityOf,
-		estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
+	{name: "two-nodes", text: "two of five nodes, or the largest minority of more, are stopped while a lock is held", needs: []capability{canStop}, maxStopped: minorityOf,
+		standIn: "one-node", estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
 	{name: "majority", text: "a majority is stopped: the lock is lost by its deadline, and nobody gets it until the nodes are back",
 		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
 	{name: "restart", text: "a node restarts and may forget a lock: no other client may get the lock with its vote",
@@ -123,13 +124,32 @@ func selectScenarios(names []string) (chosen []scenario, all bool, err error) {
 		return scenarios, true, nil
 	}
 	for _, name := range names {
-		i := slices.IndexFunc(scenarios, func(sc scenario) bool { return sc.name == name })
+		i := slices.IndexFunc(scenarios, isNamed(name))
 		if i < 0 {
 			return nil, false, cli.Usagef("there is no scenario %q: choose all, or some of those that redlock drill --list shows", name)
 		}
 		chosen = append(chosen, scenarios[i])
 	}
 	return chosen, false, nil
+}
+
+func isNamed(name string) func(scenario) bool {
+	return func(sc scenario) bool { return sc.name == name }
+}
+
+// needsStandIn returns whether the scenario's name would claim too much on n nodes.
+func (sc scenario) needsStandIn(n int) bool { return sc.standIn != "" && minorityOf(n) < 2 }
+
+// withStandIns puts a stand-in before each scenario that needs one on n nodes, unless the user has
+// chosen that, too.
+func withStandIns(chosen []scenario, n int) (all []scenario) {
+	for _, sc := range chosen {
+		if sc.needsStandIn(n) && !slices.ContainsFunc(chosen, isNamed(sc.standIn)) {
+			all = append(all, scenarios[slices.IndexFunc(scenarios, isNamed(sc.standIn))])
+		}
+		all = append(all, sc)
+	}
+	return all
 }
 
 // skipReason returns why the scenario cannot run on these nodes; "" if it can.
@@ -145,6 +165,8 @@ func (sc scenario) skipReason(f nodeSet) string {
 		}
 	}
 	switch {
+	case f.Len() >= 3 && sc.needsStandIn(f.Len()):
+		return fmt.Sprintf("%d nodes tolerate only one failure, which is the scenario %s", f.Len(), sc.standIn)
 	case f.Len() >= 3, f.Len() == 1 && sc.singleNode:
 	case f.Len() == 1 && f.Target(0).Slot.InCluster() && reasons == nil:
 		return "it needs three nodes at least: a cluster has them with votes=3 in its URL"

@@ -7,10 +7,6 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// failedOver is a fault that lasts until the new master votes: a lock may live on the old master
-// for a while, and be lost only then.
-const failedOver = "failed over"
-
 // onlyNode is the first node of a set, as if there were no others.
 type onlyNode struct{ nodeSet }
 
@@ -45,7 +41,7 @@ func failOverOne(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r
 	s.record(redlocktest.Healed, failedOver, i, nil)
 	s.promise("restored", "the new master gets its vote and the lock, and the lock stays held", back && lock.Check())
 	if back && lock.Valid() {
-		s.explainResult("one of %d nodes failed over: no lock was lost and nobody had to wait", n)
+		s.explainResult("one of %d nodes failed over: client A kept its lock on the others", n)
 	}
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)
@@ -88,8 +84,8 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	s.promise("alone", fmt.Sprintf("when the only node fails over, nobody else gets the lock while its holder still has it (%d tries)", tries), !early)
 	s.promise("recover", "afterwards the next client gets the lock", !at.IsZero())
 	if !early && !at.IsZero() {
-		s.explainResult("the only node failed over: nobody got a new lock for %s. A new master may not know all locks, so it has no vote for %v "+
-			"(restart guard and failover time)", ms(at.Sub(began)), s.keyspace.voteDelay())
+		s.explainResult("the only node failed over: client B got no lock for %s. A new master may not know all locks, so it has no vote for %v "+
+			"(the drill's restart guard and failover time)", ms(at.Sub(began)), s.keyspace.voteDelay())
 	}
 	if lock.Valid() { // a broken promise; release it all the same
 		s.release(a, lock)

@@ -109,9 +109,9 @@ func clocks(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *con
 		i := s.nodes.Len() - 1 - k
 		from, fromB := len(a.events), len(b.events)
 		s.step("move the clock", "of node %d by %v", i+1, step)
-		s.record(redlocktest.Fault, "clock set", i, nil)
+		s.record(redlocktest.Fault, clockSet, i, nil)
 		s.nodes.stepClock(i, step)
-		s.record(redlocktest.Healed, "clock set", i, nil)
+		s.record(redlocktest.Healed, clockSet, i, nil)
 		// If a client is too busy to ask the other nodes in time, it blames its own clock, and
 		// takes no new locks.
 		seen := func(ev redlock.Event) bool {

@@ -19,8 +19,7 @@ import (
 
 // services are the clients of one key prefix on the user's nodes. It is read-only after the survey.
 type services struct {
-	// nodes has other slots than the drill's in a cluster. Its clients are closed after the survey.
-	nodes       *cli.Nodes
+	nodes       *cli.Nodes    // its clients are closed after the survey
 	nodeTimeout time.Duration // 0: none was given
 
 	kind     servicesKind

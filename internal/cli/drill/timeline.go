@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/redlocktest/report"
 )
 
 // Columns of a timeline.
@@ -45,11 +46,12 @@ func wantsColour(w io.Writer) bool {
 
 // The styles of a terminal.
 const (
-	plain = ""
-	bold  = "1"
-	dim   = "2"
-	red   = "31"
-	green = "32"
+	plain  = ""
+	bold   = "1"
+	dim    = "2"
+	red    = "31"
+	green  = "32"
+	yellow = "33"
 )
 
 func (t *timeline) paint(style, s string) string {
@@ -62,6 +64,17 @@ func (t *timeline) paint(style, s string) string {
 // text prints a line without a time.
 func (t *timeline) text(style, format string, args ...any) {
 	fmt.Fprintln(t.w, t.paint(style, fmt.Sprintf(format, args...)))
+}
+
+// facts prints findings, after an empty line.
+func (t *timeline) facts(facts []report.Fact) {
+	fmt.Fprintln(t.w)
+	for _, f := range facts {
+		for _, part := range cli.Wrap(f.Value, textWidth) {
+			t.text(plain, "%*s  %-*s  %s", timeWidth, "", whatWidth, f.Name, part)
+			f.Name = ""
+		}
+	}
 }
 
 // header prints the columns' names.

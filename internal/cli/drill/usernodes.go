@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
@@ -19,16 +20,20 @@ import (
 // deletes no keys but its own.
 type userNodes struct {
 	*cli.Nodes
+	space    keyspace
 	forPools []target.Target // with the dial timeouts of the URLs
 	// masters has the run ID of each slot's master, if a cluster has several votes; "" if it has
 	// not answered.
 	masters     []string
 	commands    nodeCommands
 	allowOutage bool // a scenario may stop a majority
+
+	runIDs   map[int]string // of the servers before they were stopped
+	survived []int          // nodes whose process has outlived --stop-cmd
 }
 
-// openUserNodes makes a client for each node. It sends nothing, except that it asks a cluster with
-// several votes for their masters.
+// openUserNodes makes a client for each node. The list has the services' prefix. It sends nothing,
+// except that it asks a cluster with several votes for their masters.
 func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nodeCommands, outage bool) (*userNodes, error) {
 	// 1. A cluster's slots depend on the key prefix, and that on the number of nodes.
 	entries, err := list.Parse()
@@ -36,10 +41,13 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 		return nil, err
 	}
 	space.Nodes = max(len(entries), entries[0].Votes)
+	if slices.ContainsFunc(entries, func(e target.URL) bool { return e.Cluster != nil }) {
+		space = space.onSlotsOf(protocol.Keyspace(list.Prefix))
+	}
 	list.Prefix = string(space.keys())
 
 	// 2. Make the clients.
-	o := &userNodes{commands: c, allowOutage: outage}
+	o := &userNodes{space: space, commands: c, allowOutage: outage, runIDs: map[int]string{}}
 	if o.Nodes, err = cli.NewNodes(list); err != nil {
 		return nil, err
 	}
@@ -112,7 +120,7 @@ func (o *userNodes) unsupported(p capability) string {
 	case p == canFailOver && o.commands.failover == "":
 		return "the drill cannot fail over your nodes by itself: give it --failover-cmd, or run it without --nodes"
 	case p == canFailOver && o.sharesMaster(o.Len()-1):
-		return "the drill's last slot shares its master with another one, so a failover would take both: give the drill a URL with fewer votes"
+		return "the last slot shares its master with another one, so a failover would take both votes from your services: see redlock doctor"
 	case p == canFailOver:
 		return ""
 	case o.anyFollows():
@@ -133,10 +141,12 @@ const (
 
 func (o *userNodes) stop(i int) error {
 	ctx := context.Background()
+	id, _ := masterRunID(ctx, o.Clients[i]) // only a warning depends on it
 	if err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i); err != nil {
 		return err
 	}
 	if poll(ctx, stateInterval, stateTimeout, func() bool { return o.ping(ctx, i) != nil }) {
+		o.runIDs[i] = id
 		return nil
 	}
 	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
@@ -149,10 +159,13 @@ func (o *userNodes) start(i int) error {
 		return err
 	}
 	var last error
-	if poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
-		return nil
+	if !poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
+		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
 	}
-	return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
+	if id, _ := masterRunID(ctx, o.Clients[i]); id != "" && id == o.runIDs[i] {
+		o.survived = append(o.survived, i)
+	}
+	return nil
 }
 
 // ping returns nil if the node answers. It uses TIME, because the library's user has the right to

@@ -1,0 +1,161 @@
+package drill
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/redlock/redlock/redlocktest/report"
+)
+
+// account says what has failed in a scenario, and what that did to the user's services. It comes
+// from records and measurements, whereas a scenario's name and text only say what was planned.
+type account struct {
+	Faults   []playedFault `json:"faults,omitempty"`
+	Services *impact       `json:"services,omitempty"` // nil on embedded nodes
+}
+
+// playedFault is one kind of fault, with all the nodes that had it.
+type playedFault struct {
+	Kind   string     `json:"kind"` // as in the history
+	Scope  faultScope `json:"scope"`
+	Nodes  []int      `json:"nodes,omitempty"`   // from 1; none for a fault of a client
+	AtOnce int        `json:"at_once,omitempty"` // the most nodes that had it at one time
+}
+
+// faultScope says whom a fault reaches. --json writes these values.
+type faultScope string
+
+const (
+	serverScope faultScope = "server" // all clients of the server
+	drillScope  faultScope = "drill"  // only the drill's own processes, connections or keys
+)
+
+// impact is what a scenario has done to the services. Its times are nil unless they were measured.
+type impact struct {
+	Locking     locking  `json:"locking"`
+	LongestWait *seconds `json:"longest_wait_seconds,omitempty"` // for a quorum
+	Recovery    *seconds `json:"recovery_seconds,omitempty"`     // until all nodes voted again
+}
+
+// locking says whether the services could take new locks. --json writes these values.
+type locking string
+
+const (
+	lockingUntouched locking = "untouched" // no fault has reached a server
+	lockingContinued locking = "continued"
+	lockingStalled   locking = "stalled"
+	lockingUnknown   locking = "unknown"
+)
+
+type seconds float64
+
+func secondsOf(d time.Duration) *seconds {
+	s := seconds(d.Round(time.Millisecond).Seconds())
+	return &s
+}
+
+func (s seconds) String() string { return fmt.Sprintf("%.1f s", float64(s)) }
+
+// faultsIn returns the faults of a history on the nodes with these addresses, in the order in which
+// they began.
+func faultsIn(records []redlocktest.Record, addresses []string) (faults []playedFault) {
+	active := map[string]map[int]bool{} // by kind: the nodes that have the fault
+	for _, r := range records {
+		node := slices.Index(addresses, r.Node) + 1
+		if r.Kind == redlocktest.Healed {
+			delete(active[r.Text], node)
+		}
+		if r.Kind != redlocktest.Fault {
+			continue
+		}
+		if active[r.Text] == nil {
+			active[r.Text] = map[int]bool{}
+			faults = append(faults, playedFault{Kind: r.Text, Scope: scopeOf(r.Text)})
+		}
+		if node == 0 {
+			continue
+		}
+		active[r.Text][node] = true
+		f := &faults[slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == r.Text })]
+		f.AtOnce = max(f.AtOnce, len(active[r.Text]))
+		f.Nodes = append(f.Nodes, node)
+		slices.Sort(f.Nodes)
+		f.Nodes = slices.Compact(f.Nodes)
+	}
+	return faults
+}
+
+func scopeOf(kind string) faultScope {
+	if kind == nodeStopped || kind == failedOver || kind == clockSet {
+		return serverScope
+	}
+	return drillScope
+}
+
+func reachServers(faults []playedFault) bool {
+	return slices.ContainsFunc(faults, func(f playedFault) bool { return f.Scope == serverScope })
+}
+
+// findings returns the account for people.
+func (a account) findings() []report.Fact {
+	var texts []string
+	for _, f := range a.Faults {
+		text := f.String()
+		if a.Services != nil && f.Scope == drillScope && f.Nodes != nil {
+			text += ", only for the drill"
+		}
+		texts = append(texts, text)
+	}
+	if texts == nil {
+		texts = []string{"nothing"}
+	}
+	facts := []report.Fact{{Name: "what failed", Value: strings.Join(texts, "; ")}}
+	if a.Services == nil {
+		return facts
+	}
+	return append(facts, report.Fact{Name: "services could lock", Value: a.Services.lockingText()},
+		report.Fact{Name: "services recovered", Value: a.Services.recoveryText()})
+}
+
+func (f playedFault) String() string {
+	numbers := strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Nodes), "[]"), " ", ", ")
+	switch {
+	case len(f.Nodes) == 0:
+		return f.Kind + ": a client of the drill"
+	case len(f.Nodes) == 1:
+		return f.Kind + ": node " + numbers
+	case f.AtOnce < len(f.Nodes):
+		return fmt.Sprintf("%s: nodes %s (%d at a time)", f.Kind, numbers, f.AtOnce)
+	}
+	return f.Kind + ": nodes " + numbers + " together"
+}
+
+func (i *impact) lockingText() string {
+	switch i.Locking {
+	case lockingUntouched:
+		return "not tested: no server failed"
+	case lockingContinued:
+		return fmt.Sprintf("yes, with waits of at most %.0f ms", 1000*float64(*i.LongestWait))
+	case lockingStalled:
+		if i.Recovery == nil {
+			return fmt.Sprintf("NO, not for at least %v", *i.LongestWait)
+		}
+		return fmt.Sprintf("NO, not for %v", *i.LongestWait)
+	}
+	return "not measured"
+}
+
+func (i *impact) recoveryText() string {
+	switch {
+	case i.Locking == lockingUntouched:
+		return "no need"
+	case i.Recovery != nil:
+		return fmt.Sprintf("all nodes voted for them again after %v", *i.Recovery)
+	case i.LongestWait != nil:
+		return "NOT before the drill ended"
+	}
+	return "not measured"
+}

@@ -1,0 +1,99 @@
+package drill
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestADrillHasTheSlotsOfTheServices(t *testing.T) {
+	for _, prefix := range []protocol.Keyspace{"lock:", "lock:orders:", ""} {
+		keys := keyspace{Nodes: 3, Guard: time.Second}.onSlotsOf(prefix).keys()
+		require.True(t, strings.HasPrefix(string(keys), drillPrefix), "the ACL rule does not allow %s", keys)
+		for vote := range 3 {
+			require.Equal(t, protocol.SlotOf(prefix, vote, 3), protocol.SlotOf(keys, vote, 3))
+		}
+	}
+}
+
+func TestAnAccountSaysWhichNodesFailedTogether(t *testing.T) {
+	for events, want := range map[string]string{
+		"":                                 "nothing",
+		"+stopped:c +stopped:b":            "stopped: nodes 2, 3 together",
+		"+stopped:a -stopped:a +stopped:b": "stopped: nodes 1, 2 (1 at a time)",
+		"+frozen:c +frozen:c +stopped:a":   "frozen: node 3, only for the drill; stopped: node 1",
+		"+paused:":                         "paused: a client of the drill",
+	} {
+		var records []redlocktest.Record
+		for event := range strings.FieldsSeq(events) {
+			r := redlocktest.Record{Kind: redlocktest.Fault}
+			if r.Text, r.Node, _ = strings.Cut(event[1:], ":"); event[0] == '-' {
+				r.Kind = redlocktest.Healed
+			}
+			records = append(records, r)
+		}
+		a := account{faultsIn(records, []string{"a", "b", "c"}), &impact{Locking: lockingUnknown}}
+		require.Equal(t, want, a.findings()[0].Value)
+	}
+}
+
+// votingPool has three nodes, of which some may lack their vote.
+type votingPool struct{ lacking atomic.Int32 }
+
+func (p *votingPool) Ready(ctx context.Context) error {
+	for p.lacking.Load() > 1 && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return ctx.Err()
+}
+
+func (p *votingPool) Stats() redlock.Stats {
+	return redlock.Stats{Nodes: []redlock.NodeStats{{Votes: p.lacking.Load() == 0}}}
+}
+
+func TestTheWatchMeasuresTheOutageAndTheRecovery(t *testing.T) {
+	const down, delay = 10 * time.Second, 45 * time.Second
+	for name, c := range map[string]struct {
+		nodes     int32
+		recovered bool
+		locking   locking
+		wait      time.Duration
+	}{
+		"a minority":                {1, true, lockingContinued, 0},
+		"a majority":                {2, true, lockingStalled, down + delay},
+		"a minority, not recovered": {1, false, lockingUnknown, 0},
+		"a majority, not recovered": {2, false, lockingStalled, down + delay + time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool := &votingPool{}
+				w := startWatch(t.Context(), pool)
+				time.Sleep(time.Second)
+				pool.lacking.Store(c.nodes)
+				time.Sleep(down)
+				w.noteRepair()
+				time.Sleep(delay)
+				if c.recovered {
+					pool.lacking.Store(0)
+				}
+				time.Sleep(time.Minute) // the scenario goes on
+				got := w.stop(c.recovered)
+
+				require.Equal(t, c.locking, got.Locking)
+				require.InDelta(t, c.wait.Seconds(), float64(*got.LongestWait), 0.2)
+				require.Equal(t, c.recovered, got.Recovery != nil)
+				if c.recovered {
+					require.InDelta(t, delay.Seconds(), float64(*got.Recovery), 0.2)
+				}
+			})
+		})
+	}
+}
