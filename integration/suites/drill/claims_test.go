@@ -117,6 +117,18 @@ func TestTheEvidenceHasTheServicesTimeToRecover(t *testing.T) {
 	require.NotContains(t, page, "the same process")
 }
 
+func TestACommandThatFailsIsNoEvidenceOfAFault(t *testing.T) {
+	t.Parallel()
+	g, files := newTeam(t, 3), newFiles(t)
+	newService(t, g.urls(""), briefGuard)
+	r := g.drill("one-node"+files.flags(), "", "--stop-cmd", "false {port}", "--start-cmd", "true {port}")
+	r.RequireExit(cli.ExitIncomplete)
+	require.Contains(t, clitest.ReadFile(t, files.page), "stopped: node 3, only attempted")
+	got := files.accounts()[0].Services
+	require.Equal(timing.Sensitive(t), "unknown", got.Locking)
+	require.Nil(t, got.Recovery)
+}
+
 func TestAStopCommandThatOnlyPausesIsNoCrash(t *testing.T) {
 	t.Parallel()
 	g, files := newTeam(t, 3), newFiles(t)

@@ -23,6 +23,8 @@ type playedFault struct {
 	Scope  faultScope `json:"scope"`
 	Nodes  []int      `json:"nodes,omitempty"`   // from 1; none for a fault of a client
 	AtOnce int        `json:"at_once,omitempty"` // the most nodes that had it at one time
+	// Unconfirmed says that the user's command has failed, so a node may not have had the fault.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // faultScope says whom a fault reaches. --json writes these values.
@@ -58,6 +60,18 @@ func secondsOf(d time.Duration) *seconds {
 }
 
 func (s seconds) String() string { return fmt.Sprintf("%.1f s", float64(s)) }
+
+// account ends the scenario's watch, and returns its account. h may be nil.
+func (s *scenarioRun) account(h *redlocktest.History, addresses []string) (a account) {
+	if h != nil {
+		a.Faults = faultsIn(h.Records(), addresses)
+	}
+	for i, f := range a.Faults {
+		a.Faults[i].Unconfirmed = f.Kind == s.unconfirmed
+	}
+	a.Services = s.impactOnServices(a.Faults)
+	return a
+}
 
 // faultsIn returns the faults of a history on the nodes with these addresses, in the order in which
 // they began.
@@ -107,6 +121,9 @@ func (a account) findings() []report.Fact {
 		if a.Services != nil && f.Scope == drillScope && f.Nodes != nil {
 			text += ", only for the drill"
 		}
+		if f.Unconfirmed {
+			text += ", only attempted"
+		}
 		texts = append(texts, text)
 	}
 	if texts == nil {
@@ -140,12 +157,17 @@ func (i *impact) lockingText() string {
 	case lockingContinued:
 		return fmt.Sprintf("yes, with waits of at most %.0f ms", 1000*float64(*i.LongestWait))
 	case lockingStalled:
-		if i.Recovery == nil {
-			return fmt.Sprintf("NO, not for at least %v", *i.LongestWait)
-		}
-		return fmt.Sprintf("NO, not for %v", *i.LongestWait)
+		return "NO, not for " + i.stallText()
 	}
 	return "not measured"
+}
+
+// stallText says how long the services have stalled. That may go on after an unfinished drill.
+func (i *impact) stallText() string {
+	if i.Recovery == nil {
+		return "at least " + i.LongestWait.String()
+	}
+	return i.LongestWait.String()
 }
 
 func (i *impact) recoveryText() string {

@@ -90,6 +90,7 @@ func TestTheWatchMeasuresTheOutageAndTheRecovery(t *testing.T) {
 				require.Equal(t, c.locking, got.Locking)
 				require.InDelta(t, c.wait.Seconds(), float64(*got.LongestWait), 0.2)
 				require.Equal(t, c.recovered, got.Recovery != nil)
+				require.Equal(t, !c.recovered, strings.HasPrefix(got.stallText(), "at least"))
 				if c.recovered {
 					require.InDelta(t, delay.Seconds(), float64(*got.Recovery), 0.2)
 				}

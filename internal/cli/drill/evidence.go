@@ -101,6 +101,7 @@ func (e *evidence) addPace(p *pace) {
 		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards",
 			"locks that your services already held: the drill measures whether they could take new ones")
 	case v.kind == bestEffortServices: // these need no vote
+		e.warn("with best effort, the servers do not show which nodes your services use: if only some of these, a drill of a minority can stop their locks")
 	case v.hasStoredSettings():
 		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
 			"their restart delay is %v", p.settle, v.restartDelay())
@@ -121,7 +122,7 @@ func (e *evidence) addSurvivors(nodes []int) {
 func (e *evidence) addOutcomes(outcomes []outcome) {
 	for _, out := range outcomes {
 		if got := out.account.Services; got != nil && got.Locking == lockingStalled {
-			e.warn("in %s, your services could take no new lock for %v", out.name, *got.LongestWait)
+			e.warn("in %s, your services could take no new lock for %s", out.name, got.stallText())
 		}
 		if out.skipped == "" {
 			continue

@@ -48,7 +48,11 @@ func (s *scenarioRun) stopNode(i int) error {
 	s.pace.noteFault()
 	s.stopped[i] = true // even if the command fails, because it may have stopped the node
 	s.record(redlocktest.Fault, nodeStopped, i, nil)
-	return s.nodes.stop(i)
+	err := s.nodes.stop(i)
+	if err != nil {
+		s.unconfirmed = nodeStopped
+	}
+	return err
 }
 
 // tookText says how long a command took, if that was noticeable.

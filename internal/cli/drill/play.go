@@ -122,10 +122,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	}
 
 	// 5. Say what has happened.
-	if out.history != nil {
-		out.account.Faults = faultsIn(out.history.Records(), out.nodes)
-	}
-	out.account.Services = s.impactOnServices(out.account.Faults)
+	out.account = s.account(out.history, out.nodes)
 	line.facts(out.account.findings())
 	if users, real := f.(*userNodes); real {
 		o.evidence.addSurvivors(users.survived)

@@ -38,7 +38,7 @@ func (o *drillOptions) possible(chosen []scenario, f *userNodes, all bool) (can 
 	for _, sc := range chosen {
 		switch why := o.skipReason(sc, f); {
 		case why != "" && !all && !sc.needsStandIn(f.Len()):
-			return nil, cli.Usagef("%s: %s", sc.name, why)
+			return nil, cli.Usagef("%s: %s", cmp.Or(sc.standsInFor, sc.name), why)
 		case why != "":
 		case sc.disturbsServers() && !hasShell():
 			return nil, cli.Usagef("%s: the drill runs your commands with sh, which is not in PATH: "+

@@ -32,12 +32,13 @@ type scenarioRun struct {
 	opts        []redlock.Option
 	// connected says that events are shown from now on; waitReady sets it once all nodes have voted
 	// for all clients.
-	connected bool
-	timeline  *timeline
-	names     *strings.Replacer // addresses to "node 1"
-	failures  int               // renewals that failed in a row
-	results   []result
-	allVoted  time.Duration // on the history's clock: when connected was first set
+	connected   bool
+	timeline    *timeline
+	names       *strings.Replacer // addresses to "node 1"
+	failures    int               // renewals that failed in a row
+	results     []result
+	unconfirmed string        // the kind of fault whose command has failed, if any
+	allVoted    time.Duration // on the history's clock: when connected was first set
 
 	// These are nil unless the scenario disturbs the servers of guarded services.
 	watch        *watch

@@ -17,6 +17,7 @@ type scenario struct {
 	needs         []capability
 	singleNode    bool            // one node is enough
 	standIn       string          // the scenario to play instead where only one node may fail
+	standsInFor   string          // set by withStandIns
 	pausesProcess bool            // it pauses a process with SIGSTOP
 	restartsMost  bool            // it restarts a majority, together or in turn
 	maxStopped    func(n int) int // how many of n nodes it stops at the same time; nil: none
@@ -145,7 +146,9 @@ func (sc scenario) needsStandIn(n int) bool { return sc.standIn != "" && minorit
 func withStandIns(chosen []scenario, n int) (all []scenario) {
 	for _, sc := range chosen {
 		if sc.needsStandIn(n) && !slices.ContainsFunc(chosen, isNamed(sc.standIn)) {
-			all = append(all, scenarios[slices.IndexFunc(scenarios, isNamed(sc.standIn))])
+			other := scenarios[slices.IndexFunc(scenarios, isNamed(sc.standIn))]
+			other.standsInFor = sc.name
+			all = append(all, other)
 		}
 		all = append(all, sc)
 	}

@@ -95,6 +95,7 @@ func TestBadInputOfADrillSaysWhatToDo(t *testing.T) {
 		"flush|--nodes|" + nodes + "|--prefix|" + strings.Repeat("x", 257): "--prefix: a prefix has at most 256 bytes",
 		"one-node|--nodes|":                                                       "the list of nodes is empty",
 		"one-node|--nodes|" + nodes:                                               "give it --stop-cmd and --start-cmd",
+		"two-nodes|--nodes|" + nodes:                                              "two-nodes: the drill cannot stop your nodes",
 		"clock|--nodes|" + nodes:                                                  "run it without --nodes",
 		"failover|--nodes|" + nodes:                                               "give it --failover-cmd",
 		"failover|--nodes|" + nodes + "|--failover-cmd|x":                         "use {node}",

@@ -38,8 +38,7 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, list cli.NodeLi
 		return cli.Exitf(cli.ExitIncomplete, "the drill was not finished: %s", oneLine(err))
 	}
 	out := outcome{name: sc.name, text: sc.text, took: time.Since(line.start), results: s.results, nodes: addresses(nodes), history: s.history}
-	out.account.Faults = faultsIn(s.history.Records(), out.nodes)
-	out.account.Services = s.impactOnServices(out.account.Faults)
+	out.account = s.account(s.history, out.nodes)
 	s.printPromises()
 	o.conclude(line)
 	s.printTourSummary(out)

@@ -11,8 +11,9 @@ import (
 
 const (
 	watchInterval = 100 * time.Millisecond
-	// leastStall is the shortest wait for a quorum that counts as an outage of the services.
-	leastStall = time.Second
+	// leastStall is the shortest wait for a quorum that counts as an outage of the services. A busy
+	// machine causes waits of a second by itself.
+	leastStall = 2 * time.Second
 )
 
 // watchedPool is a pool with the services' settings.
@@ -48,13 +49,14 @@ func startWatch(ctx context.Context, pool watchedPool) *watch {
 		}
 	}
 	w.running.Go(func() {
-		lastQuorum := time.Now()
+		var began time.Time
+		var err error // ErrSettings comes at once, and the wait goes on
 		repeat(func() {
-			err := pool.Ready(ctx) // ErrSettings comes at once, and the wait goes on
-			w.noteWait(time.Since(lastQuorum))
-			if err == nil {
-				lastQuorum = time.Now().Add(watchInterval)
+			if err == nil { // a pause of our own process since the last call is no wait
+				began = time.Now()
 			}
+			err = pool.Ready(ctx)
+			w.noteWait(time.Since(began))
 		})
 	})
 	w.running.Go(func() { repeat(func() { w.noteVotes(cli.DescribeVotes(pool.Stats().Nodes) == "") }) })
@@ -131,6 +133,8 @@ func (s *scenarioRun) impactOnServices(faults []playedFault) *impact {
 		return nil
 	case !reachServers(faults):
 		return &impact{Locking: lockingUntouched}
+	case s.unconfirmed != "" && got.Locking != lockingStalled: // there may have been nothing to bear
+		return &impact{Locking: lockingUnknown}
 	}
 	return got
 }
