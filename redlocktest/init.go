@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -64,7 +65,13 @@ func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.Univ
 		}
 		k.clients = append(k.clients, client)
 	}
-	if err := k.initUnlessInUse(); err != nil {
+	switch err := k.initUnlessInUse(); {
+	case errors.As(err, new(*voters.UsedError)):
+		// Its own text promises that the votes return, but that takes a pool, and none may be open.
+		t.Fatal(`redlocktest: the servers were used before, and too few of them vote; no node was changed: ` +
+			`close all pools, flush the servers and call Init again. ` +
+			`Start a reused container with --save "" and without the AOF, so that it restarts empty`)
+	case err != nil:
 		t.Fatal(err)
 	}
 	if err := k.forgetBestEffort(); err != nil {

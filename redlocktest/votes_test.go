@@ -149,6 +149,26 @@ func TestInitRefusesServersThatVoteInAPoolOfAnotherSize(t *testing.T) {
 	require.Contains(t, refusalOfInit(t, clients[0]), "used before")
 }
 
+// A reused container that was stopped has restarted with its data. Its restart delay does not begin
+// before a pool sees it, so waiting for Init to succeed does not help.
+func TestInitSaysWhatToDoWithServersThatRestartedWithTheirData(t *testing.T) {
+	ns, clients := newServers(t, 3)
+	Init(t, clients...)
+	require.True(t, locks(t, clients))
+	for _, n := range ns.All() {
+		require.NoError(t, n.RestartWithData())
+	}
+	said := refusalOfInit(t, clients...)
+	require.NotContains(t, said, "by itself")
+	require.Contains(t, said, "close all pools, flush the servers")
+
+	for _, c := range clients {
+		require.NoError(t, c.FlushAll(testContext(t)).Err())
+	}
+	Init(t, clients...)
+	require.True(t, locks(t, clients))
+}
+
 func TestParallelTestsMayEachCallInit(t *testing.T) {
 	ns, clients := newServers(t, 3)
 	for i := range 8 {
