@@ -1,5 +1,6 @@
 // Package containers runs Redis servers in Docker for a test, and makes them fail. Copy it into
-// your module. It needs a Docker engine that publishes ports on 127.0.0.1 of the test's machine.
+// your module. The servers have no password. Unless testcontainers finds the engine on localhost,
+// their ports are published on all interfaces of the engine's host.
 //
 // REDLOCK_TEST_IMAGE names another image than the official one. Without Docker or the image, a test
 // is skipped, unless REDLOCK_TEST_NO_SKIP is set.
@@ -8,8 +9,7 @@ package containers
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"math/rand/v2"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -27,37 +27,40 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 )
 
-// patience limits each wait. It is longer than the default restart delay.
-const patience = 2 * time.Minute
+const patience = 2 * time.Minute // longer than the default restart delay
 
 // Servers are containers, numbered from 0. Each keeps its address through all faults.
 type Servers struct {
-	t       testing.TB
-	docker  client.APIClient
-	ids     []string
-	clients []*redis.Client
+	t         testing.TB
+	docker    client.APIClient
+	ids, urls []string
+	clients   []*redis.Client
 }
 
-// Start starts n servers that grant locks at once, and removes them when the test ends.
-func Start(t testing.TB, n int) *Servers {
-	image := cmp.Or(os.Getenv("REDLOCK_TEST_IMAGE"), "redis:7.4-alpine")
-	docker, err := dockerWith(t, image)
-	if err != nil && os.Getenv("REDLOCK_TEST_NO_SKIP") == "" {
-		t.Skip(err)
-	}
-	require.NoError(t, err)
-
-	s := &Servers{t: t, docker: docker}
+// Start starts n servers that grant locks at once, under the default key prefix and the given ones.
+// It removes them when the test ends.
+func Start(t testing.TB, n int, prefixes ...string) *Servers {
+	provider, err := testcontainers.NewDockerProvider()
+	need(t, "Docker", err)
+	t.Cleanup(func() { _ = provider.Close() })
+	host, err := provider.DaemonHost(t.Context())
+	need(t, "Docker", err)
+	s, nodes := &Servers{t: t, docker: provider.Client()}, make([]redis.UniversalClient, n)
 	for i := range n {
-		s.add(image)
-		s.awaitPing(i)
+		nodes[i] = s.add(host)
+		s.awaitPing(i, "no answer on "+host+": set TESTCONTAINERS_HOST_OVERRIDE to the engine's address")
 	}
-	redlocktest.Init(t, s.clients...)
+	for _, prefix := range append([]string{"lock:"}, prefixes...) {
+		redlocktest.InitUniversal(t, prefix, 1, nodes...)
+	}
 	return s
 }
 
-// Clients returns a client of each server, for redlock.New. Its Options have the address.
+// Clients returns a client of each server, for redlock.New.
 func (s *Servers) Clients() []*redis.Client { return s.clients }
+
+// URLs returns the URL of each server, for redlock.Open.
+func (s *Servers) URLs() []string { return s.urls }
 
 // Kill crashes server i.
 func (s *Servers) Kill(i int) {
@@ -69,7 +72,7 @@ func (s *Servers) Kill(i int) {
 func (s *Servers) Restart(i int) {
 	_, err := s.docker.ContainerRestart(s.t.Context(), s.ids[i], client.ContainerRestartOptions{Timeout: new(int)})
 	require.NoError(s.t, err)
-	s.awaitPing(i)
+	s.awaitPing(i, "no answer after the restart")
 }
 
 // Pause freezes server i: its connections stay open, and get no answer.
@@ -98,66 +101,62 @@ func (s *Servers) AwaitVotes(pool *redlock.Pool) {
 	}, patience, 250*time.Millisecond)
 }
 
-// dockerWith returns a client of the Docker engine, once that has the image.
-func dockerWith(t testing.TB, image string) (client.APIClient, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience/2)
-	defer cancel()
-	provider, err := testcontainers.NewDockerProvider()
-	if err == nil {
-		t.Cleanup(func() { _ = provider.Close() })
-		err = provider.Health(ctx)
+// need skips the test, or fails it, if err says that something is missing.
+func need(t testing.TB, what string, err error) {
+	if err != nil && os.Getenv("REDLOCK_TEST_NO_SKIP") == "" {
+		t.Skipf("this test needs %s: %v", what, err)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("this test needs Docker: %w", err)
-	}
-	if _, err = provider.Client().ImageInspect(ctx, image); err != nil {
-		err = provider.PullImage(ctx, image)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("this test needs the image %s, or another in REDLOCK_TEST_IMAGE: %w", image, err)
-	}
-	return provider.Client(), nil
+	require.NoError(t, err, "this test needs %s", what)
 }
 
-// add starts a container on a fixed host port. Docker would choose a new port at each restart.
-func (s *Servers) add(image string) {
-	addr, inside := reserveAddr(s.t), network.MustParsePort("6379/tcp")
-	c, err := testcontainers.Run(s.t.Context(), image,
+// add starts a container, whose port the engine publishes on host.
+func (s *Servers) add(host string) *redis.Client {
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience/2)
+	defer cancel()
+	c, err := testcontainers.Run(ctx, cmp.Or(os.Getenv("REDLOCK_TEST_IMAGE"), "redis:7.4-alpine"),
 		testcontainers.WithCmd("redis-server", "--save", "", "--protected-mode", "no"),
-		testcontainers.WithExposedPorts(inside.String()),
-		testcontainers.WithHostConfigModifier(func(host *container.HostConfig) {
-			host.PortBindings = network.PortMap{inside: {{HostIP: addr.Addr(), HostPort: fmt.Sprint(addr.Port())}}}
+		testcontainers.WithExposedPorts("6379/tcp"),
+		testcontainers.WithHostConfigModifier(func(config *container.HostConfig) {
+			if host == "localhost" || host == "127.0.0.1" {
+				loopback := network.PortBinding{HostIP: netip.MustParseAddr("127.0.0.1")}
+				config.PortBindings = network.PortMap{network.MustParsePort("6379/tcp"): {loopback}}
+			}
 		}))
 	testcontainers.CleanupContainer(s.t, c, testcontainers.StopTimeout(0))
-	require.NoError(s.t, err)
-	db := redis.NewClient(&redis.Options{Addr: addr.String()})
+	if c == nil && s.ids == nil {
+		need(s.t, "Docker and its image, or another in REDLOCK_TEST_IMAGE", err)
+	}
+	require.NoError(s.t, err, "if the reaper (Ryuk) fails, set TESTCONTAINERS_HOST_OVERRIDE or TESTCONTAINERS_RYUK_DISABLED=true")
+	db := redis.NewClient(&redis.Options{Addr: forward(s.t, c)})
 	s.t.Cleanup(func() { _ = db.Close() })
-	s.ids, s.clients = append(s.ids, c.GetContainerID()), append(s.clients, db)
+	s.ids, s.clients = append(s.ids, c.ID), append(s.clients, db)
+	s.urls = append(s.urls, "redis://"+db.Options().Addr)
+	return db
+}
+
+// forward returns an address that leads to c, although Docker chooses a new port at each restart.
+func forward(t testing.TB, c testcontainers.Container) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+	go func() { // ends with the listener; a connection's goroutines end when either side closes
+		for in, err := listener.Accept(); err == nil; in, err = listener.Accept() {
+			go func() {
+				defer in.Close()
+				// While c is down, the dial fails. t.Context would end before cleanups that unlock.
+				addr, _ := c.PortEndpoint(context.Background(), "6379/tcp", "")
+				if out, err := net.DialTimeout("tcp", addr, 5*time.Second); err == nil {
+					go func() { _, _ = io.Copy(out, in); _ = out.Close() }()
+					_, _ = io.Copy(in, out)
+				}
+			}()
+		}
+	}()
+	return listener.Addr().String()
 }
 
 // awaitPing waits for a reply, because a published port accepts connections before its server does.
-func (s *Servers) awaitPing(i int) {
-	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		assert.NoError(t, s.clients[i].Ping(s.t.Context()).Err())
-	}, patience, 50*time.Millisecond)
-}
-
-// reserveAddr returns a TCP address that stays free while its container is down. The port is below
-// the ephemeral range, so no outgoing connection gets it. Parallel tests, also in other processes,
-// pass it over because this test holds the UDP port of the same number.
-func reserveAddr(t testing.TB) netip.AddrPort {
-	for range 100 {
-		addr := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), 20000+rand.N[uint16](10000))
-		claim, err := net.ListenPacket("udp", addr.String())
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { _ = claim.Close() })
-		if probe, err := net.Listen("tcp", addr.String()); err == nil {
-			require.NoError(t, probe.Close())
-			return addr
-		}
-	}
-	t.Fatal("found no free port from 20000 to 29999")
-	return netip.AddrPort{}
+func (s *Servers) awaitPing(i int, otherwise string) {
+	answers := func() bool { return s.clients[i].Ping(s.t.Context()).Err() == nil }
+	require.Eventually(s.t, answers, 10*time.Second, 50*time.Millisecond, otherwise)
 }
