@@ -8,43 +8,73 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/integration/harness"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
-func TestComposeStartsFiveHealthyServers(t *testing.T) {
+func TestComposeNeedsAPassword(t *testing.T) {
 	t.Parallel()
-	env := []string{"REDIS_IMAGE=" + localImage(t), "COMPOSE_FILE=" + files + "compose.yaml", "COMPOSE_PROJECT_NAME=" + uniqueName(), "REDIS_PASSWORD="}
-	compose := findCompose(t)
-	out, err := run(4*time.Minute, env, append(compose, "config")...)
+	localImage(t)
+	out, err := run(4*time.Minute, []string{"COMPOSE_FILE=" + files + "compose.yaml", "REDIS_PASSWORD="}, append(findCompose(t), "config")...)
 	require.Error(t, err, "servers without a password")
 	require.Contains(t, out, "openssl rand")
+}
 
-	env = append(env, "REDIS_PASSWORD="+password)
-	for i := range 5 {
-		env = append(env, fmt.Sprintf("REDIS_PORT_%d=", i+1)) // any that is free
+// The test pastes the page's commands into a shell, in the directory that the tutorial begins with.
+func TestComposeLeadsToALockAndADrill(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, section(t, "../../../README.md", "### A quorum"), "(docs/setup.md#docker-compose)")
+
+	// 1. Take the commands from the page, and give them free ports.
+	env := []string{"REDIS_IMAGE=" + localImage(t), "COMPOSE_PROJECT_NAME=" + uniqueName(),
+		"PATH=" + filepath.Dir(command(t)) + ":" + os.Getenv("PATH")}
+	dir, compose := tutorialModule(t), strings.Join(findCompose(t), " ")
+	changes := []string{"docker compose", compose}
+	for i := 1; i <= 5; i++ {
+		port := strconv.Itoa(servers.ReservePort(t))
+		env, changes = append(env, fmt.Sprintf("REDIS_PORT_%d=%s", i, port)), append(changes, strconv.Itoa(7000+i), port)
 	}
-	t.Cleanup(func() { mustRun(t, env, append(compose, "down", "--volumes")...) })
-	mustRun(t, env, append(compose, "up", "-d")...)
-	var urls []string
-	for id := range strings.FieldsSeq(mustRun(t, env, append(compose, "ps", "-q")...)) {
-		addr := strings.TrimSpace(mustRun(t, nil, "docker", "port", id, "6379"))
-		require.Regexp(t, `^127\.0\.0\.1:\d+$`, addr)
-		c := redis.NewClient(&redis.Options{Addr: addr, Password: password})
+	if os.Getenv("REDLOCK_TEST_DEFAULTS") == "" { // do not wait for the restart delay
+		changes = append(changes, "redlock drill ", "redlock drill --prefix=unused: --settle=1s ")
+	}
+	blocks := code(strings.NewReplacer(changes...).Replace(section(t, "../../../docs/setup.md", "## Docker Compose")), "sh")
+	require.Len(t, blocks, 2)
+	paste := func(script string) string {
+		out, err := run(8*time.Minute, env, "bash", "-ec", `cd "$0"; `+script, dir)
+		require.NoError(timing.IfSlow(t, out), err, out)
+		return out
+	}
+
+	// 2. Start the servers, and book a payment.
+	t.Cleanup(func() { paste("REDIS_PASSWORD=any " + compose + " down --volumes") })
+	require.Contains(t, paste(blocks[0]), "rent is booked, balance 70")
+
+	// 3. They are healthy, and only this machine reaches them.
+	urls := strings.Fields(read(t, dir+"/nodes.txt"))
+	var secret string
+	for _, url := range urls {
+		options, err := redis.ParseURL(url)
+		require.NoError(t, err)
+		c := redis.NewClient(options)
 		defer c.Close()
-		require.NoError(t, harness.Poll(time.Minute, func() error { return c.Ping(t.Context()).Err() }))
-		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": password, "appendonly": "yes", "save": "", "dir": "/data"})
-		urls = append(urls, urlOf(addr))
+		secret = options.Password
+		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": secret, "appendonly": "yes", "save": "", "dir": "/data"})
 	}
-	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
-	require.Contains(t, mustRun(t, nodesEnv(urls), command(t), "run", "--wait=30s", "job", "--", "echo", "it ran"), "it ran")
+	env = append(env, "REDIS_PASSWORD="+secret) // as the reader's shell still has it
+	require.Regexp(t, `^(127\.0\.0\.1:\d+\n){5}$`, paste("for id in $("+compose+" ps -q); do docker port $id 6379; done"))
 	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
 	requireHealthy(t, urls)
+
+	// 4. Drill them.
+	require.Contains(t, paste(blocks[1]), "two-nodes=pass")
 }
 
 func TestTheDockerfileAddsTheCommand(t *testing.T) {
@@ -54,6 +84,40 @@ func TestTheDockerfileAddsTheCommand(t *testing.T) {
 	t.Cleanup(func() { mustRun(t, nil, "docker", "rmi", image) })
 	help := mustRun(t, nil, "docker", "run", "--rm", "--network=none", "--user=999:999", "--read-only", "--cap-drop=ALL", image, "redlock", "ready", "--help")
 	require.Contains(t, help, "--node ADDR")
+}
+
+// section returns the text of a page from a heading to the next one.
+func section(t *testing.T, page, heading string) string {
+	_, text, found := strings.Cut(read(t, page), "\n"+heading+"\n")
+	require.True(t, found, "%s lacks %q", page, heading)
+	text, _, _ = strings.Cut(text, "\n##")
+	return text
+}
+
+// code returns a text's code blocks in one language.
+func code(text, language string) (blocks []string) {
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, block[1])
+	}
+	return blocks
+}
+
+// tutorialModule returns a directory with the tutorial's program and the Compose file. With the
+// versions of the integration module, all packages are in the build cache.
+func tutorialModule(t *testing.T) string {
+	checkout, err := filepath.Abs("../../..")
+	require.NoError(t, err)
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"main.go":      code(read(t, checkout+"/docs/tutorial.md"), "go")[0],
+		"compose.yaml": read(t, files+"compose.yaml"),
+		"go.mod":       strings.ReplaceAll(read(t, "../../go.mod"), "=> ..", "=> "+checkout),
+		"go.sum":       read(t, "../../go.sum"),
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+	}
+	mustRun(t, nil, "go", "-C", dir, "mod", "edit", "-module", "pay")
+	return dir
 }
 
 // requireHealthy checks that doctor finds five voting nodes, and has no advice.
