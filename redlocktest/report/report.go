@@ -38,8 +38,8 @@ type Options struct {
 	Unfinished string
 	// Skipped is the reason if the run was not begun. The page lists it, and draws nothing.
 	Skipped string
-	// Findings are what a reader asks first, such as what has failed. They stand in a table at the top
-	// of the page, with a column for each name.
+	// Findings are what a reader asks first, such as what has failed. They stand in a table at the
+	// top of the page, with a column for each name.
 	Findings []Fact
 	// From is when the pictures and the list of events begin, on the history's clock. It is ignored
 	// if there is an Err, whose cause may be earlier.

@@ -33,8 +33,9 @@ func (k keyspace) keys() protocol.Keyspace {
 	return protocol.Keyspace(name + ":")
 }
 
-// onSlotsOf returns k with a salt that gives it the same slots in a cluster as the services' prefix.
-// So the drill's faults hit their shards, however the slots are spread. One salt in 16384 fits.
+// onSlotsOf returns k with a salt that gives it the same slots in a cluster as the services'
+// prefix. So the drill's faults hit their shards, however the slots are spread. About one salt in
+// 16384 fits.
 func (k keyspace) onSlotsOf(services protocol.Keyspace) keyspace {
 	for k.Salt = 1; k.keys().FirstSlot() != services.FirstSlot(); {
 		k.Salt++
