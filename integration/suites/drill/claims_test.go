@@ -123,7 +123,7 @@ func TestACommandThatFailsIsNoEvidenceOfAFault(t *testing.T) {
 	newService(t, g.urls(""), briefGuard)
 	r := g.drill("one-node"+files.flags(), "", "--stop-cmd", "false {port}", "--start-cmd", "true {port}")
 	r.RequireExit(cli.ExitIncomplete)
-	require.Contains(t, clitest.ReadFile(t, files.page), "stopped: node 3, only attempted")
+	require.Contains(t, clitest.ReadFile(t, files.page), "stopped: node 3, attempted but not confirmed")
 	got := files.accounts()[0].Services
 	require.Equal(timing.Sensitive(t), "unknown", got.Locking)
 	require.Nil(t, got.Recovery)

@@ -23,7 +23,8 @@ type playedFault struct {
 	Scope  faultScope `json:"scope"`
 	Nodes  []int      `json:"nodes,omitempty"`   // from 1; none for a fault of a client
 	AtOnce int        `json:"at_once,omitempty"` // the most nodes that had it at one time
-	// Unconfirmed says that the user's command has failed, so a node may not have had the fault.
+	// Unconfirmed says that the user's command has failed or was interrupted, so the node may not
+	// have had the fault.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
@@ -62,15 +63,21 @@ func secondsOf(d time.Duration) *seconds {
 func (s seconds) String() string { return fmt.Sprintf("%.1f s", float64(s)) }
 
 // account ends the scenario's watch, and returns its account. h may be nil.
-func (s *scenarioRun) account(h *redlocktest.History, addresses []string) (a account) {
+func (s *scenarioRun) account(h *redlocktest.History, addresses []string) account {
+	var records []redlocktest.Record
 	if h != nil {
-		a.Faults = faultsIn(h.Records(), addresses)
+		records = h.Records()
 	}
-	for i, f := range a.Faults {
-		a.Faults[i].Unconfirmed = f.Kind == s.unconfirmed
+	var attempted []playedFault
+	for i := len(records) - 1; s.unconfirmed && i >= 0; i-- { // no fault follows an unconfirmed one
+		if records[i].Kind == redlocktest.Fault {
+			records, attempted = records[:i], faultsIn(records[i:i+1], addresses)
+			attempted[0].Unconfirmed = true
+			break
+		}
 	}
-	a.Services = s.impactOnServices(a.Faults)
-	return a
+	confirmed := faultsIn(records, addresses)
+	return account{append(confirmed, attempted...), s.impactOnServices(confirmed)}
 }
 
 // faultsIn returns the faults of a history on the nodes with these addresses, in the order in which
@@ -122,7 +129,7 @@ func (a account) findings() []report.Fact {
 			text += ", only for the drill"
 		}
 		if f.Unconfirmed {
-			text += ", only attempted"
+			text += ", attempted but not confirmed"
 		}
 		texts = append(texts, text)
 	}

@@ -45,6 +45,15 @@ func TestAnAccountSaysWhichNodesFailedTogether(t *testing.T) {
 	}
 }
 
+func TestAFailedCommandLeavesEarlierFaultsConfirmed(t *testing.T) {
+	h := redlocktest.NewHistory()
+	for _, node := range []string{"b", "c"} {
+		h.Add(redlocktest.Record{Kind: redlocktest.Fault, Text: nodeStopped, Node: node})
+	}
+	s := &scenarioRun{pace: &pace{}, unconfirmed: true}
+	require.Equal(t, "stopped: node 2; stopped: node 3, attempted but not confirmed", s.account(h, []string{"a", "b", "c"}).findings()[0].Value)
+}
+
 // votingPool has three nodes, of which some may lack their vote.
 type votingPool struct{ lacking atomic.Int32 }
 

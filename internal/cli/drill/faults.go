@@ -49,9 +49,7 @@ func (s *scenarioRun) stopNode(i int) error {
 	s.stopped[i] = true // even if the command fails, because it may have stopped the node
 	s.record(redlocktest.Fault, nodeStopped, i, nil)
 	err := s.nodes.stop(i)
-	if err != nil {
-		s.unconfirmed = nodeStopped
-	}
+	s.unconfirmed = err != nil
 	return err
 }
 

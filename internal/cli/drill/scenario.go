@@ -37,7 +37,7 @@ type scenarioRun struct {
 	names       *strings.Replacer // addresses to "node 1"
 	failures    int               // renewals that failed in a row
 	results     []result
-	unconfirmed string        // the kind of fault whose command has failed, if any
+	unconfirmed bool          // the drill has not seen its last fault of a server take effect
 	allVoted    time.Duration // on the history's clock: when connected was first set
 
 	// These are nil unless the scenario disturbs the servers of guarded services.

@@ -120,7 +120,7 @@ func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 	var demote func() error
 	err = s.showWhile("the node to fail over", func() (err error) { demote, err = s.nodes.failOver(s.ctx, i); return err })
 	if err != nil {
-		s.unconfirmed = failedOver
+		s.unconfirmed = true
 		return began, err
 	}
 	b.links[i].Cut()

@@ -131,10 +131,10 @@ func (s *scenarioRun) impactOnServices(faults []playedFault) *impact {
 	switch {
 	case s.pace.services == nil:
 		return nil
-	case !reachServers(faults):
-		return &impact{Locking: lockingUntouched}
-	case s.unconfirmed != "" && got.Locking != lockingStalled: // there may have been nothing to bear
+	case reachServers(faults), got.Locking == lockingStalled:
+		return got
+	case s.unconfirmed: // there may have been nothing to bear
 		return &impact{Locking: lockingUnknown}
 	}
-	return got
+	return &impact{Locking: lockingUntouched}
 }
