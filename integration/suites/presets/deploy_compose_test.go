@@ -54,21 +54,18 @@ func TestComposeLeadsToALockAndADrill(t *testing.T) {
 	}
 
 	// 2. Start the servers, and book a payment.
-	t.Cleanup(func() { paste("REDIS_PASSWORD=any " + compose + " down --volumes") })
+	t.Cleanup(func() { paste(compose + " down --volumes") })
 	require.Contains(t, paste(blocks[0]), "rent is booked, balance 70")
 
 	// 3. They are healthy, and only this machine reaches them.
 	urls := strings.Fields(read(t, dir+"/nodes.txt"))
-	var secret string
 	for _, url := range urls {
 		options, err := redis.ParseURL(url)
 		require.NoError(t, err)
 		c := redis.NewClient(options)
 		defer c.Close()
-		secret = options.Password
-		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": secret, "appendonly": "yes", "save": "", "dir": "/data"})
+		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": options.Password, "appendonly": "yes", "save": "", "dir": "/data"})
 	}
-	env = append(env, "REDIS_PASSWORD="+secret) // as the reader's shell still has it
 	require.Regexp(t, `^(127\.0\.0\.1:\d+\n){5}$`, paste("for id in $("+compose+" ps -q); do docker port $id 6379; done"))
 	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
 	requireHealthy(t, urls)
