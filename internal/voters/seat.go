@@ -154,9 +154,9 @@ func (s *seatKeeper) seatedAt(d *restartDelays, stage markerStage) (at clock.Mon
 		at = d.began(forSeat).Add(s.cfg.seatDelay())
 	default:
 		// The delay has not begun. If the node has been waiting for longer than a restart delay,
-		// the operator has to know why.
+		// the operator has to know why. The age of a marker from before a restart is no such wait.
 		at = now.Add(s.cfg.seatDelay())
-		if now > d.firstSeen(forMarker).Add(s.cfg.restartDelay) {
+		if !stage.needsNonce() && now > d.firstSeen(forMarker).Add(s.cfg.restartDelay) {
 			why = reasonUnwitnessed
 		}
 	}
