@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -27,8 +28,9 @@ CREATE INDEX unsent ON transfer (key) WHERE target = 'bank' AND NOT sent;
 INSERT INTO account VALUES ('bank', 0);`
 
 type Ledger struct {
-	pool  *redlock.Pool
-	store *fencesql.Store
+	pool    *redlock.Pool
+	store   *fencesql.Store
+	refused sync.Map // the keys of payouts whose last send has failed
 }
 
 func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
@@ -39,7 +41,7 @@ func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
 	if err := store.CreateTable(ctx); err != nil {
 		return nil, err
 	}
-	return &Ledger{pool, store}, nil
+	return &Ledger{pool: pool, store: store}, nil
 }
 
 // Transfer is one payment. The client chooses Key, and sends the same one when it retries.
@@ -135,7 +137,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 		})
 		var failed []error
 		inARow, answered := 0, time.Now()
-		for _, t := range due {
+		for _, t := range l.refusedLast(due) {
 			if err != nil || ctx.Err() != nil {
 				break
 			}
@@ -144,7 +146,9 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			cancel()
 			if failure != nil {
 				failed = append(failed, fmt.Errorf("payout %s: %w", t.Key, failure))
+				l.refused.Store(t.Key, true)
 			} else {
+				l.refused.Delete(t.Key)
 				err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
 					_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
 					return err
@@ -163,7 +167,20 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
 }
 
-// unsent shuffles the payouts, or those that always fail could end every call early.
+// refusedLast keeps payouts that always fail from ending each call before the others' turn.
+func (l *Ledger) refusedLast(due []Transfer) (sorted []Transfer) {
+	var last []Transfer
+	for _, t := range due {
+		if _, again := l.refused.Load(t.Key); again {
+			last = append(last, t)
+		} else {
+			sorted = append(sorted, t)
+		}
+	}
+	return append(sorted, last...)
+}
+
+// unsent shuffles the payouts, so that each has its chance, also after a restart.
 func unsent(ctx context.Context, tx *sql.Tx) (due []Transfer, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
 	if err != nil {

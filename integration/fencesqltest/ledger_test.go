@@ -363,14 +363,13 @@ func TestScatteredFailuresAreNoOutage(t *testing.T) {
 	})
 }
 
-// A call reaches a given good payout with a chance of at least 20 in 45. All 60 calls miss one of
-// the five with a chance of 3e-15.
-func TestRefusalsThatLookLikeAnOutageBlockNoPayoutForEver(t *testing.T) {
-	onBacklog(t, 40, 5, func(t *testing.T, s *site) {
+// Each call gets to know 20 of the refused payouts, and none of those delays another again.
+func TestRefusalsThatLookLikeAnOutageDelayOtherPayoutsOnlyOnce(t *testing.T) {
+	onBacklog(t, 300, 20, func(t *testing.T, s *site) {
 		l := s.newLedger(s.db)
-		for call := 0; call < 60 && s.sent() < 5; call++ {
+		for call := 0; call <= 300/20; call++ {
 			require.ErrorIs(t, l.SendPayouts(t.Context(), failBad(errRefused)), errRefused)
 		}
-		require.EqualValues(t, 5, s.sent())
+		require.EqualValues(t, 20, s.sent())
 	})
 }
