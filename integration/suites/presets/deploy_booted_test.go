@@ -63,6 +63,7 @@ func bootMachine(t *testing.T) *machine {
 	t.Cleanup(func() { _, _ = run(time.Minute, nil, "docker", "rm", "--force", m.id) })
 	out, err := run(time.Minute, nil, "docker", "run", "--detach", "--tty", "--name", m.id,
 		"--network=none", "--cgroupns=private", "--cap-add=SYS_ADMIN", "--tmpfs=/run",
+		"--security-opt=apparmor=unconfined", // Docker's profile denies every mount
 		systemdImage, "sh", "-c", boot)
 	if err == nil {
 		err = harness.Poll(time.Minute, func() error { return m.try("systemctl is-active multi-user.target") })
