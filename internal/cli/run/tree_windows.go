@@ -3,6 +3,7 @@ package run
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"syscall"
@@ -25,7 +26,9 @@ type tree struct {
 
 // startTree starts the command suspended, so that it has no child before it is in the job object.
 func startTree(c command) (*tree, error) {
-	p, err := os.StartProcess(c.path, c.args,
+	// cmd.exe reads the name of a batch file from the arguments, where a slash would begin a flag.
+	args := append([]string{filepath.FromSlash(c.args[0])}, c.args[1:]...)
+	p, err := os.StartProcess(c.path, args,
 		&os.ProcAttr{Env: c.env, Files: stdio(), Sys: &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED}})
 	if err != nil {
 		return nil, err

@@ -102,6 +102,13 @@ func TestTheWorkersOfABatchFileEndWithItsLock(t *testing.T) {
 	}
 }
 
+func TestTheNameOfABatchFileMayHaveSlashes(t *testing.T) {
+	path, _ := batchFile(t)
+	require.NoError(t, os.WriteFile(path, []byte("@exit 7\r\n"), 0o600))
+	inDir := func(c *exec.Cmd) { c.Dir = filepath.Dir(path) }
+	clitest.Launch(t, redlocktest.Start(t, 3), []string{"run", "k", "--", "./job.bat"}, inDir).RequireExit(7)
+}
+
 func TestWhatABatchFileLeavesAfterANormalExitLivesOn(t *testing.T) {
 	path, next := batchFile(t, asLauncher)
 	clitest.Launch(t, redlocktest.Start(t, 3), []string{"run", "k", "--", path}).RequireExit(cli.ExitOK)
