@@ -73,4 +73,10 @@ var commandMutants = append([]mutant{
 	{"the watcher does not report that it has killed leftovers",
 		one("internal/cli/run/watcher_unix.go", "exit.Overdue = w.overdue.Load()", ""),
 		check{"internal/cli/run", "TestTheWatcherReportsThatItHasKilledLeftovers", "would pass for a success"}},
+	{"an early signal gives up on processes that may yet die",
+		one("internal/cli/run/survivors.go", "v.named && (", "("),
+		check{"internal/cli/run", "TestOnlyTermOrIntAfterTheMessageGivesUp", "an early signal has counted"}},
+	{"the watcher of a dead redlock does not repeat KILL",
+		one("internal/cli/run/watcher_unix.go", "times != nil || paused < killTimeout", "times != nil"),
+		check{"internal/cli/run", "TestTheWatcherGivesUpOnlyAfterRedlockHasEndedAndKillHasHadItsTime", "the last KILL"}},
 }, readyMutants...)

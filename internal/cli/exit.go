@@ -18,7 +18,7 @@ const (
 	ExitIncomplete = 2   // drill, init: not finished
 	ExitHeld       = 117 // not acquired: another client holds it
 	ExitNoQuorum   = 118 // not acquired: too few nodes answered to know
-	ExitLost       = 119 // the lock was lost, or the command was ended because it was about to be
+	ExitLost       = 119 // the lock was lost or about to be, or a part of the job outlives it
 	ExitUsage      = 125 // wrong arguments or configuration; nothing was run
 	ExitCannotExec = 126 // the command exists, but cannot be executed
 	ExitNotFound   = 127 // the command was not found

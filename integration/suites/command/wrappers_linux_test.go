@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -25,6 +26,7 @@ type wrapper struct {
 	root     bool   // only root may use it
 	terminal bool   // redlock runs in a terminal
 	within   string // a script that starts the wrapper as "$@"; "": redlock starts it
+	verb     string // "": run
 }
 
 var su = wrapper{line: "su nobody -s /bin/sh -c", root: true}
@@ -55,7 +57,7 @@ type wrappedJob struct {
 
 // launch runs a script, in which $P starts a probe, under the lock of k. The script does not depend
 // on its user or its environment, which the wrapper may change.
-func (w wrapper) launch(t *testing.T, flags, script string) wrappedJob {
+func (w wrapper) launch(t *testing.T, flags, script string, with ...clitest.Setup) wrappedJob {
 	words := strings.Fields(w.line)
 	if _, err := exec.LookPath(words[0]); err != nil || w.root && os.Geteuid() != 0 {
 		t.Skipf("%s is missing, or needs root", words[0])
@@ -79,7 +81,9 @@ func (w wrapper) launch(t *testing.T, flags, script string) wrappedJob {
 	if w.within != "" {
 		words = append([]string{"sh", "-c", w.within, "sh"}, words...)
 	}
-	j.Process = clitest.Launch(t, j.nodes, slices.Concat(strings.Fields("run k "+flags+" --"), words, []string{dir + "/job"}), setup)
+	args := slices.Concat([]string{cmp.Or(w.verb, "run"), "k"}, strings.Fields(flags), []string{"--"}, words, []string{dir + "/job"})
+	fromCopy := func(c *exec.Cmd) { c.Path, c.Dir = dir+"/probe", dir } // which any user may start
+	j.Process = clitest.Launch(t, j.nodes, args, append([]clitest.Setup{setup, fromCopy}, with...)...)
 	return j
 }
 
@@ -89,8 +93,12 @@ func (j wrappedJob) requireGoneForNextOwner(w *probe) {
 	defer cancel()
 	_, err := rivalPool(j.t, j.nodes).Lock(ctx, "k")
 	require.NoError(j.t, err)
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", w.pid))
-	require.True(j.t, err != nil || strings.Contains(string(stat), ") Z "), "%s works on under the next owner", w.role)
+	require.True(j.t, hasEnded(w.pid), "%s works on under the next owner", w.role)
+}
+
+func hasEnded(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err != nil || strings.Contains(string(stat), ") Z ")
 }
 
 // workAndDaemon is a script whose shell dies of TERM, while its work ignores every signal.
@@ -226,50 +234,84 @@ func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 	}
 }
 
-// stopForCleanUp starts a job, and sends it TERM. Its trap waits for redlock's search after that
-// signal, runs a command under su, and exits with code.
-func stopForCleanUp(t *testing.T, flags, command string, code int) wrappedJob {
-	script := fmt.Sprintf(`trap 'trap - TERM; sleep 2; %s "%s"; exit %d' TERM; $P job; exit`, su.line, command, code)
-	j := wrapper{line: "env", root: true}.launch(t, flags, script)
-	j.next()
-	j.Signal(syscall.SIGTERM)
+// stopForCleanUp starts a job, and sends it a signal. Its trap waits for redlock's search after
+// that signal, runs a command under su, and exits with code. For HUP, its terminal closes.
+func stopForCleanUp(t *testing.T, sig syscall.Signal, flags, command string, code int) wrappedJob {
+	script := fmt.Sprintf(`trap 'trap - %[1]d; sleep 2; %s "%s"; exit %d' %[1]d; $P job; exit`, sig, su.line, command, code)
+	j := wrapper{line: "env", root: true, terminal: sig == syscall.SIGHUP}.launch(t, flags, script)
+	job := j.next()
+	if sig == syscall.SIGHUP {
+		j.console.HangUp()
+	} else {
+		j.Signal(sig)
+	}
+	require.Equal(t, sig.String(), clitest.Await(t, "the signal", job.said))
+	job.exit(0)
 	return j
 }
 
 // A cold backup stops a server, and starts it again in a trap.
 func TestAServerThatACleanUpStartsUnderSuLivesOn(t *testing.T) {
 	t.Parallel()
-	for name, code := range map[string]int{"it succeeds": cli.ExitOK, "it reports the TERM": cli.ExitSignal + int(syscall.SIGTERM)} {
+	for name, c := range map[string]struct {
+		signal syscall.Signal
+		code   int
+	}{
+		"it succeeds":            {syscall.SIGTERM, cli.ExitOK},
+		"it reports the TERM":    {syscall.SIGTERM, cli.ExitSignal + int(syscall.SIGTERM)},
+		"it reports the INT":     {syscall.SIGINT, cli.ExitInterrupted},
+		"it reports INT as TERM": {syscall.SIGINT, cli.ExitSignal + int(syscall.SIGTERM)},
+		"it reports the hang-up": {syscall.SIGHUP, cli.ExitSignal + int(syscall.SIGHUP)},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			j := stopForCleanUp(t, "--wait-children --grace 1s", "nohup $P server & "+outlastASearch, code)
+			j := stopForCleanUp(t, c.signal, "--wait-children --grace 1s", "nohup $P server & "+outlastASearch, c.code)
 			server := j.next()
-			j.RequireExit(code)
+			j.RequireExit(c.code)
 			requireSpared(t, server)
 		})
 	}
 }
 
+// The script's status is that of redlock's INT, but it is Ctrl-C that has ended su.
+func TestACleanUpUnderSuThatCtrlCCutsShortEndsWithTheLock(t *testing.T) {
+	t.Parallel()
+	cleanUp := `trap \"\" TERM; ` + outlastASearch + "$P work stubborn; exit"
+	script := fmt.Sprintf(`trap 'trap "exit 130" INT; sleep 2; %s "%s"; exit 130' INT; $P job; exit`, su.line, cleanUp)
+	j := wrapper{line: "env", root: true, terminal: true}.launch(t, "--grace 1s", script)
+	job := j.next()
+	j.console.Foreground(parentOf(t, job))
+	j.Signal(syscall.SIGINT)
+	clitest.Await(t, "INT", job.said)
+	job.exit(0)
+	work := j.next()
+	j.console.Types("\x03")
+	j.requireGoneForNextOwner(work)
+}
+
 func TestACleanUpUnderSuThatIsCutShortEndsWithTheLock(t *testing.T) {
 	t.Parallel()
 	const timedOut = 124
+	killSu := func(j wrappedJob, work *probe) {
+		shell := &probe{pid: parentOf(j.t, work)}
+		require.NoError(j.t, syscall.Kill(parentOf(j.t, shell), syscall.SIGKILL))
+	}
 	for name, c := range map[string]struct {
 		flags string
 		code  int // the script's, once su has ended
 		end   func(wrappedJob, *probe)
 	}{
 		// su ends before the grace does.
-		"TERM": {"--grace 6s", cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGTERM) }},
-		"KILL": {withShortTTL, cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGKILL) }},
-		"a timeout kills su": {"--grace 1s", timedOut, func(j wrappedJob, work *probe) {
-			shell := &probe{pid: parentOf(j.t, work)}
-			require.NoError(j.t, syscall.Kill(parentOf(j.t, shell), syscall.SIGKILL))
-		}},
+		"TERM":               {"--grace 6s", cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGTERM) }},
+		"KILL":               {withShortTTL, cli.ExitFailed, func(j wrappedJob, _ *probe) { j.Signal(syscall.SIGKILL) }},
+		"a timeout kills su": {"--grace 1s", timedOut, killSu},
+		// redlock has sent only TERM, so an INT has come from elsewhere.
+		"the script reports an INT": {"--grace 1s", cli.ExitInterrupted, killSu},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// The shell ignores TERM, so su does not look interrupted.
-			j := stopForCleanUp(t, c.flags, `trap \"\" TERM; `+outlastASearch+"$P work stubborn; exit", c.code)
+			j := stopForCleanUp(t, syscall.SIGTERM, c.flags, `trap \"\" TERM; `+outlastASearch+"$P work stubborn; exit", c.code)
 			work := j.next()
 			c.end(j, work)
 			j.requireGoneForNextOwner(work)

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -117,7 +118,17 @@ func (c *campaign) term(lock *redlock.Lock) error {
 		return err
 	}
 
-	// 3. Release the lock. Campaign again only if the lock has ended the term.
+	// 3. Survivors still work under the lock, so it must last until its deadline. Lead would
+	// release it, unless the pool is closed during the term.
+	if s.survivors.givenUp {
+		lost := lock.Err()
+		c.states.ended(cli.Reason(cmp.Or(lost, errGaveUp)))
+		c.end(nil)
+		_ = c.pool.Close()
+		return exitFor(s, lost)
+	}
+
+	// 4. Release the lock. Campaign again only if the lock has ended the term.
 	lost := c.release(lock)
 	byLock := lost != nil || s.endedByUs
 	c.states.ended(whyEnded(s, lost))

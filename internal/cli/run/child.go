@@ -94,13 +94,15 @@ const (
 	jobEnded
 )
 
-// childEvent says that the command was stopped, or that the job has reached a later stage.
+// childEvent says that the command was stopped, that the job has reached a later stage, or that it
+// has survivors.
 type childEvent struct {
 	Stage     stage
 	Stopped   syscall.Signal // at commandRuns
 	Status    status         // at the later stages
 	Overdue   bool           // the watcher killed the job, because its time had come
 	Unwatched bool           // we killed the job, because its watcher had died
+	Survivors string         // their names, if the watcher has exited; the other fields are zero
 }
 
 // stdio returns the files that the command inherits. redlock reads and writes nothing on its

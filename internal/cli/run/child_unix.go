@@ -22,6 +22,7 @@ const seesChildren = true
 // connection to its watcher.
 type child struct {
 	job      job
+	watcher  *watcherProcess
 	events   chan childEvent    // the last one says that the job has ended
 	killAt   chan time.Duration // the latest time that the watcher has not got yet
 	searched chan struct{}      // the watcher has not got the sessions of the last search yet
@@ -35,7 +36,7 @@ func start(c command, killAt func() time.Time) (*child, error) {
 	}
 	started, err := w.order(c, killAt)
 	if started.PID != 0 {
-		ch := &child{job: job{group: started.PID, root: w.process, sessions: new(suSessions)},
+		ch := &child{job: job{group: started.PID, root: w.process, sessions: new(suSessions)}, watcher: w,
 			events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1), searched: make(chan struct{}, 1)}
 		go ch.send(w)
 		go ch.receive(w)
@@ -94,12 +95,20 @@ func (ch *child) receive(w *watcherProcess) {
 	if last.Unwatched || len(ch.job.sessions.list()) > 0 {
 		rest := &job{group: ch.job.group, root: findProcess(os.Getpid()), rootHasOthers: w.hasSiblings, sessions: ch.job.sessions}
 		rest.groupEnded.Store(!ch.job.hasGroup())
-		for !rest.reap() {
-			_ = rest.kill()
-			time.Sleep(jobInterval)
-		}
+		ch.killRest(rest)
 	}
 	ch.events <- last
+}
+
+// killRest kills what the watcher has left, and returns once all of it has ended.
+func (ch *child) killRest(rest *job) {
+	for v := new(survivors); !rest.reap(); time.Sleep(jobInterval) {
+		_ = rest.kill()
+		if v.noteKill() && !v.named {
+			v.named = true
+			ch.events <- childEvent{Survivors: nameProcesses(rest.processNames(), rest.group)}
+		}
+	}
 }
 
 // relay passes the watcher's events on, except for the last, which it returns.
@@ -135,6 +144,16 @@ func (ch *child) terminate() error { return ch.job.signal(unix.SIGTERM) }
 func (ch *child) wake() error      { return ch.job.signal(unix.SIGCONT) }
 func (ch *child) kill() error      { return ch.job.kill() }
 
+// killWatcher ends the watcher of a job that has survivors, and returns once it has exited.
+func (ch *child) killWatcher() {
+	select {
+	case <-ch.watcher.exited: // its PID may be reused
+	default:
+		_ = unix.Kill(ch.watcher.pid, unix.SIGKILL)
+		<-ch.watcher.exited
+	}
+}
+
 // terminateOthers reaches the processes outside the command's group.
 func (ch *child) terminateOthers() error { return ch.job.signalOthers(unix.SIGTERM) }
 
@@ -150,9 +169,11 @@ func (ch *child) findStopped() (pid int) {
 	return 0
 }
 
+func (ch *child) processNames() []string { return ch.job.processNames() }
+
 // processNames returns the name and PID of each process of the job that is known.
-func (ch *child) processNames() (names []string) {
-	for _, p := range ch.job.members() {
+func (j *job) processNames() (names []string) {
+	for _, p := range j.members() {
 		if name := p.name(); name != "" {
 			names = append(names, fmt.Sprintf("%q (%d)", name, p.pid))
 		}
@@ -168,7 +189,8 @@ func (ch *child) checkGroup() { ch.job.hasGroup() }
 
 // watcherProcess is a started watcher.
 type watcherProcess struct {
-	process
+	process // zero if its descendants cannot be found
+	pid     int
 	// hasSiblings says that redlock has other descendants. If the watcher dies, redlock adopts the
 	// job, and cannot tell them from the job's.
 	hasSiblings bool
@@ -203,7 +225,7 @@ func startWatcher(env []string) (*watcherProcess, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	w.process = findProcess(p.Pid)
+	w.process, w.pid = findProcess(p.Pid), p.Pid
 	go func() {
 		defer close(w.exited)
 		defer p.Release()

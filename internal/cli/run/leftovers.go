@@ -39,7 +39,7 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 	switch {
 	case !s.leftovers.killAt.IsZero():
 		if time.Now().After(s.leftovers.killAt) {
-			_ = s.child.kill()
+			_ = s.killJob()
 		}
 	case !ending && !stopped && !overdue: // they may finish
 	case s.child.isEmpty(): // the watcher has yet to learn that a session of su has left the job
@@ -59,7 +59,7 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 // terminateLeftovers ends the wait for them.
 func (s *supervisor) terminateLeftovers(why string) {
 	s.leftovers.killAt = time.Now().Add(s.grace)
-	signalled := s.child.keepSessions()
+	signalled := s.child.keepSessions(syscall.SIGTERM)
 	defer signalled()
 	what := "TERM"
 	switch s.termed {

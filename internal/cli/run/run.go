@@ -57,7 +57,8 @@ The command gets these variables, but not REDLOCK_NODES:
 Exit codes: the command's own, 128 + n if signal n ended it or the wait, or
   117  another client holds the lock (-E sets another code)
   118  too few nodes answered
-  119  the lock was lost, or the job was ended because it was about to be
+  119  the lock was lost, or the job was ended because it was about to be,
+       or redlock gave up on processes that KILL has not ended
   125  wrong arguments, or the nodes belong to clients with other settings
   126  the command cannot be executed
   127  the command or its interpreter was not found`
@@ -90,7 +91,13 @@ func (r *runner) run(keys, args []string) error {
 		return r.abandon(pool, lock, err)
 	}
 
-	// 4. Release the lock. A hold stays however the job has ended, for it may have done a part of
+	// 4. Survivors still work under the lock, so it must last until its deadline. Close would
+	// release it. A hold that ends later is stored as usual.
+	if s.survivors.givenUp && !(lock.Valid() && holdEnds.After(lock.ValidUntil())) {
+		return exitFor(s, lock.Err())
+	}
+
+	// 5. Release the lock. A hold stays however the job has ended, for it may have done a part of
 	// its work. That of --once is stored already.
 	defer pool.Close()
 	if time.Now().Before(holdEnds) {

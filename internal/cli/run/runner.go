@@ -117,7 +117,7 @@ func strayCount(keys []string) (count string, ok bool) {
 	return count, ok && numbers == 1 && len(keys) > 1
 }
 
-// supervise runs the command. It returns once the whole job has ended.
+// supervise runs the command. It returns once the whole job has ended, or has only survivors.
 func (r *runner) supervise(lock *redlock.Lock, args []string, signals <-chan os.Signal) (*supervisor, error) {
 	cmd, err := findCommand(args)
 	if err != nil {
@@ -172,9 +172,10 @@ func exitFor(s *supervisor, lost error) error {
 	ending := s.status.String()
 	switch {
 	case s.stage == commandRuns:
-		return cli.Exitf(cli.ExitLost, "%s; the command still runs", cli.Reason(lost))
+		return cli.Exitf(cli.ExitLost, "%s; the job still runs", cli.Reason(cmp.Or(lost, errGaveUp)))
 	case s.stage == commandExited:
-		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s), but processes that it started still run", cli.Reason(lost), ending)
+		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s), but processes that it started still run",
+			cli.Reason(cmp.Or(lost, errGaveUp)), ending)
 	case lost != nil:
 		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s)", cli.Reason(lost), ending)
 	case s.endedByUs:

@@ -33,7 +33,7 @@ func openSession(t *testing.T) (opened session) {
 func TestAStopKeepsTheSessionsThatAreOpenAtItsSignal(t *testing.T) {
 	ch := &child{job: job{root: findProcess(os.Getpid()), sessions: new(suSessions)}}
 	before := openSession(t)
-	signalled := ch.keepSessions()
+	signalled := ch.keepSessions(os.Interrupt)
 	between := openSession(t)
 	signalled()
 	after := openSession(t)

@@ -4,6 +4,7 @@ package run
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -29,11 +30,11 @@ type session struct {
 // A session leaves the job soon after its su has ended, because scripts start servers with
 // su -c 'nohup server &'. A kept session stays for as long as it has processes.
 type suSessions struct {
-	mu      sync.Mutex // guards the fields below
-	seen    map[session]sighting
-	since   time.Time // earlier searches no longer count
-	kept    bool      // all sessions are kept
-	stopped bool      // redlock has told the job to stop
+	mu    sync.Mutex // guards the fields below
+	seen  map[session]sighting
+	since time.Time   // earlier searches no longer count
+	kept  bool        // all sessions are kept
+	stops []os.Signal // with which redlock has told the job to stop
 }
 
 // sighting is what searches have found out about a session.
@@ -121,28 +122,34 @@ func (s *suSessions) isKept() bool {
 
 // keepForStop keeps the sessions that are known now. A later su misses the signal, and may belong
 // to a clean-up that starts a server again.
-func (s *suSessions) keepForStop() {
+func (s *suSessions) keepForStop(sig os.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stopped = true
+	if !slices.Contains(s.stops, sig) {
+		s.stops = append(s.stops, sig)
+	}
 	for known, last := range s.seen {
 		last.kept = true
 		s.seen[known] = last
 	}
 }
 
-func (s *suSessions) isStopped() bool {
+// reportsOurStop returns whether the command's status is that of a stop signal from redlock. TERM
+// stands for any of them, because one trap often serves several signals.
+func (s *suSessions) reportsOurStop(exit status) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.stopped
+	reported := unix.Signal(exit.exitCode() - cli.ExitSignal)
+	return slices.ContainsFunc(s.stops, func(sent os.Signal) bool { return reported == sent || reported == unix.SIGTERM })
 }
 
 // keepSessions has the work under su stay in the job when su ends. Call it before each signal that
-// may end su, and signalled after it, because a session may have opened in between.
-func (ch *child) keepSessions() (signalled func()) {
+// may end su, and signalled after it, because a session may have opened in between. sig is what
+// the command may report of that signal, see reportsOurStop.
+func (ch *child) keepSessions(sig os.Signal) (signalled func()) {
 	keep := func() {
 		ch.job.members()
-		ch.job.sessions.keepForStop()
+		ch.job.sessions.keepForStop(sig)
 		ch.shareSessions()
 	}
 	keep()
@@ -172,8 +179,8 @@ func (ch *child) followSessions(done <-chan struct{}) {
 // work or daemons.
 func (ch *child) settleSessions(exit status) {
 	sessions := ch.job.sessions
-	// A script reports our own TERM after its clean-up, which says nothing about a su in there.
-	byUs := sessions.isStopped() && exit.exitCode() == cli.ExitSignal+int(unix.SIGTERM)
+	// A script reports our own signal after its clean-up, which says nothing about a su in there.
+	byUs := sessions.reportsOurStop(exit)
 	switch {
 	case exit.wasCutShort() && !byUs:
 		sessions.keep()

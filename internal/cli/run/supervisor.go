@@ -19,7 +19,7 @@ const (
 	deadlineInterval = time.Second
 	// killInterval is how often to repeat KILL, because the job may have new processes.
 	killInterval = 50 * time.Millisecond
-	// killTimeout is how long to wait after a loss for processes that KILL does not end.
+	// killTimeout is how long a process may take to die of KILL. After that it is a survivor.
 	killTimeout = 10 * time.Second
 	// echoWindow is how long a repeated stop signal counts as the same request. timeout signals its
 	// child and then its group, and many programs skip their clean-up after a second TERM.
@@ -43,6 +43,7 @@ type supervisor struct {
 
 	stage      stage
 	leftovers  leftovers
+	survivors  survivors
 	status     status
 	stopSignal os.Signal // that has told the job to stop; nil if none has
 	stoppedAt  time.Time // when stopSignal came
@@ -62,15 +63,18 @@ const (
 	reachJob
 )
 
-// watch returns once the whole job has ended. After a loss, it also returns if KILL does not end
-// the job.
+// watch returns once the whole job has ended, or redlock has given up on its survivors.
 func (s *supervisor) watch() {
 	detach := s.term.attach(s.child)
 	defer detach()
 	ending, lost := s.lock.Context().Done(), s.lock.Lost()
 	timer := time.NewTimer(deadlineInterval)
 	defer timer.Stop()
-	for !s.isDone() {
+	for s.stage != jobEnded {
+		if s.givesUp() {
+			s.child.killWatcher()
+			return
+		}
 		timer.Reset(s.enforce())
 		select {
 		case ev := <-s.child.events:
@@ -84,19 +88,6 @@ func (s *supervisor) watch() {
 		case <-timer.C:
 		}
 	}
-}
-
-// isDone returns whether watch may return.
-func (s *supervisor) isDone() bool {
-	if s.stage == jobEnded {
-		return true
-	}
-	lost := s.loss() // until its deadline, the lock's remaining keys may keep others out
-	if !s.killedAt.IsZero() && time.Since(s.killedAt) > killTimeout && lost != nil && time.Now().After(lost.Deadline) {
-		s.log.Printf("KILL has not ended all processes of the command within %v: end them by hand, because they run without a lock", killTimeout)
-		return true
-	}
-	return false
 }
 
 // action is what the supervisor does to the job. Each action includes those before it.
@@ -215,7 +206,7 @@ func (s *supervisor) terminate(left time.Duration) {
 		return
 	}
 	s.endedByUs = true
-	signalled := s.child.keepSessions()
+	signalled := s.child.keepSessions(syscall.SIGTERM)
 	untilKill := (left - s.grace/3).Round(time.Millisecond)
 	if s.termed != reachNone {
 		s.log.Printf("KILL in %v to the command, which has had TERM: %s", untilKill, s.reason(s.lock))
@@ -256,7 +247,7 @@ func (s *supervisor) kill() {
 	if s.termed == reachNone {
 		_ = s.send(syscall.SIGTERM) // not to the whole job: a search would delay KILL
 	}
-	if err := s.child.kill(); s.noteKill() {
+	if err := s.killJob(); s.noteKill() {
 		s.reportSignalError(err)
 	}
 }
@@ -297,8 +288,12 @@ func (s *supervisor) reportSignalError(err error) {
 	}
 }
 
-// handleEvent handles a stop or the exit of the command, or the end of the job.
+// handleEvent handles a stop or the exit of the command, the end of the job, or its survivors.
 func (s *supervisor) handleEvent(ev childEvent) {
+	if ev.Survivors != "" {
+		s.nameSurvivors(ev.Survivors)
+		return
+	}
 	if ev.Stage == commandRuns {
 		s.handleStop(ev.Stopped)
 		return
@@ -349,11 +344,12 @@ func (s *supervisor) forward(sig os.Signal) {
 	if sig == s.stopSignal && time.Since(s.stoppedAt) < echoWindow {
 		return
 	}
+	s.survivors.noteSignal(sig)
 	if sig == syscall.SIGTERM {
 		s.stalls.noteTerm()
 	}
 	if s.isStop(sig) || s.awaitsLeftovers() && s.stopsLeftovers(sig) {
-		signalled := s.child.keepSessions()
+		signalled := s.child.keepSessions(s.term.excusable(s.child, sig))
 		defer signalled()
 		s.stopSignal, s.stoppedAt = sig, time.Now()
 		if s.awaitsLeftovers() {

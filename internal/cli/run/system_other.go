@@ -67,10 +67,11 @@ func (ch *child) processNames() []string { return nil }
 func (ch *child) isEmpty() bool          { return false }
 func (ch *child) findStopped() (pid int) { return 0 }
 
-// setKillTime does nothing: there is no watcher.
-func (ch *child) setKillTime(time.Time) {}
-func (ch *child) keepSessions() func()  { return func() {} }
-func (ch *child) checkGroup()           {}
+// setKillTime and killWatcher do nothing: there is no watcher.
+func (ch *child) killWatcher()                  {}
+func (ch *child) setKillTime(time.Time)         {}
+func (ch *child) keepSessions(os.Signal) func() { return func() {} }
+func (ch *child) checkGroup()                   {}
 
 // terminal does nothing on this system.
 type terminal struct{}
@@ -82,6 +83,7 @@ func (t *terminal) give(*child) bool                                 { return fa
 func (t *terminal) takeBack(*child)                                  {}
 func (t *terminal) onStop(*child, os.Signal) (suspend, proceed bool) { return false, false }
 func (t *terminal) isHangUp(os.Signal) bool                          { return false }
+func (t *terminal) excusable(_ *child, sig os.Signal) os.Signal      { return sig }
 func (t *terminal) suspend(*child)                                   {}
 
 var (

@@ -115,6 +115,18 @@ func (t *terminal) isHangUp(sig os.Signal) bool {
 	return t != nil && sig == unix.SIGHUP && !cli.IsTerminal(t.tty)
 }
 
+// excusable returns the signal that a script may report after we have passed sig on, without being
+// taken for cut short. That is not INT while the command has the terminal: Ctrl-C gives the same
+// status, and can end a su unseen.
+func (t *terminal) excusable(ch *child, sig os.Signal) os.Signal {
+	if t != nil && sig == unix.SIGINT {
+		if group, _ := unix.IoctlGetInt(int(t.tty.Fd()), unix.TIOCGPGRP); group == ch.job.group {
+			return unix.SIGTERM
+		}
+	}
+	return sig
+}
+
 // suspend stops redlock's whole job, so that its shell sees the stop. It returns once the shell has
 // continued the job.
 func (t *terminal) suspend(ch *child) {

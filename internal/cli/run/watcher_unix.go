@@ -143,7 +143,8 @@ func (w *watcher) awaitLeftovers() {
 }
 
 // killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at
-// once, because nobody would notice an early loss of the lock.
+// once, because nobody would notice an early loss of the lock. It ends the watcher if the job has
+// survivors, and redlock has ended.
 func (w *watcher) killWhenDue(order watchOrder) {
 	times := make(chan time.Duration)
 	go w.listen(order, times)
@@ -154,10 +155,26 @@ func (w *watcher) killWhenDue(order watchOrder) {
 		}
 	}
 	w.overdue.Store(true)
-	// Repeat, because a process may have forked during the search.
-	for pause := time.Millisecond; ; pause = min(2*pause, killInterval) {
-		_ = w.job.kill()
+	repeatKill(w.job.kill, times)
+	os.Exit(cli.ExitFailed)
+}
+
+// repeatKill calls kill again and again, because a process may have forked during the search. It
+// returns once redlock has closed times, and killTimeout has passed: only survivors are left then.
+// A redlock that is still there would take the watcher's exit for a crash.
+func repeatKill(kill func() error, times <-chan time.Duration) {
+	var paused time.Duration // not by the clock, which runs on while the watcher is stopped
+	for pause := time.Millisecond; times != nil || paused < killTimeout; pause = min(2*pause, killInterval) {
+		_ = kill()
 		time.Sleep(pause)
+		paused += pause
+		select {
+		case _, connected := <-times:
+			if !connected {
+				times = nil
+			}
+		default:
+		}
 	}
 }
 

@@ -31,6 +31,23 @@ func TestAJobThatIsStoppedAndContinuedFinishes(t *testing.T) {
 	require.Equal(t, childEvent{Stage: jobEnded, Status: status{Code: 7}}, <-ch.events)
 }
 
+func TestTheWatcherGivesUpOnlyAfterRedlockHasEndedAndKillHasHadItsTime(t *testing.T) {
+	for redlockLasts, want := range map[time.Duration]time.Duration{0: killTimeout, time.Minute: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			times := make(chan time.Duration)
+			go func() {
+				times <- time.Hour // a late renewal
+				time.Sleep(redlockLasts)
+				close(times)
+			}()
+			var lastKill time.Time
+			began := time.Now()
+			repeatKill(func() error { lastKill = time.Now(); return unix.EPERM }, times)
+			require.WithinDuration(t, began.Add(want), lastKill, killInterval, "the last KILL")
+		})
+	}
+}
+
 func TestARefusedSignalIsBelievedOnlyOnceZombiesWouldBeGone(t *testing.T) {
 	for refusesFor, want := range map[time.Duration]error{time.Second / 2: unix.ESRCH, time.Hour: unix.EPERM} {
 		synctest.Test(t, func(t *testing.T) {
