@@ -119,9 +119,9 @@ func (b *bookings) withGORM(tx *gorm.DB) error {
 func (s *site) atEveryStep(run func(locked, end context.Context, b *bookings) error) (errs []error) {
 	s.exec("INSERT INTO wallet VALUES (2, 0)")
 	s.exec("CREATE TABLE entry (side INT)")
-	locked := s.own(resource)
 	var want int64
 	for step := 1; ; step++ {
+		locked := s.own(resource) // its patience is for one run, not for dozens
 		end, cancel := context.WithCancel(locked)
 		b := &bookings{stepsLeft: step, end: cancel}
 		err := run(locked, end, b)
