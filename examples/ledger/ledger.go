@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -28,9 +27,8 @@ CREATE INDEX unsent ON transfer (key) WHERE target = 'bank' AND NOT sent;
 INSERT INTO account VALUES ('bank', 0);`
 
 type Ledger struct {
-	pool    *redlock.Pool
-	store   *fencesql.Store
-	refused sync.Map // the keys of payouts whose last send has failed
+	pool  *redlock.Pool
+	store *fencesql.Store
 }
 
 func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
@@ -41,7 +39,7 @@ func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
 	if err := store.CreateTable(ctx); err != nil {
 		return nil, err
 	}
-	return &Ledger{pool: pool, store: store}, nil
+	return &Ledger{pool, store}, nil
 }
 
 // Transfer is one payment. The client chooses Key, and sends the same one when it retries.
@@ -120,7 +118,8 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 	}
 }
 
-// ErrRejected is for send to wrap if the bank works, but refuses this payout.
+// ErrRejected is for send to wrap if the bank works, but refuses this payout. Without it, a
+// backlog of refused payouts looks like an outage, and delays the others.
 var ErrRejected = errors.New("rejected by the bank")
 
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
@@ -137,7 +136,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 		})
 		var failed []error
 		inARow, answered := 0, time.Now()
-		for _, t := range l.refusedLast(due) {
+		for _, t := range due {
 			if err != nil || ctx.Err() != nil {
 				break
 			}
@@ -146,9 +145,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			cancel()
 			if failure != nil {
 				failed = append(failed, fmt.Errorf("payout %s: %w", t.Key, failure))
-				l.refused.Store(t.Key, true)
 			} else {
-				l.refused.Delete(t.Key)
 				err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
 					_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
 					return err
@@ -157,7 +154,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			if failure == nil || errors.Is(failure, ErrRejected) {
 				inARow, answered = 0, time.Now()
 			} else if inARow++; inARow == 20 || time.Since(answered) >= 30*time.Second {
-				err = errors.New("the bank seems to be down")
+				err = errors.New("the bank seems to be down; if it has refused these payouts, make send wrap ErrRejected")
 			}
 		}
 		if more := len(failed) - 5; more > 0 {
@@ -167,20 +164,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
 }
 
-// refusedLast keeps payouts that always fail from ending each call before the others' turn.
-func (l *Ledger) refusedLast(due []Transfer) (sorted []Transfer) {
-	var last []Transfer
-	for _, t := range due {
-		if _, again := l.refused.Load(t.Key); again {
-			last = append(last, t)
-		} else {
-			sorted = append(sorted, t)
-		}
-	}
-	return append(sorted, last...)
-}
-
-// unsent shuffles the payouts, so that each has its chance, also after a restart.
+// unsent shuffles the payouts, or those that always fail could end every call early.
 func unsent(ctx context.Context, tx *sql.Tx) (due []Transfer, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
 	if err != nil {

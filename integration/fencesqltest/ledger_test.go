@@ -290,6 +290,7 @@ func TestABankThatIsDownGetsFewRequestsAndLaterAllPayouts(t *testing.T) {
 		})
 		require.ErrorIs(t, err, tooMany)
 		assert.Equal(t, 20, asked)
+		assert.ErrorContains(t, err, "wrap ErrRejected", "refusals that send has not marked look the same")
 		assert.Less(t, len(err.Error()), 500)
 		require.Zero(t, s.sent())
 
@@ -363,13 +364,14 @@ func TestScatteredFailuresAreNoOutage(t *testing.T) {
 	})
 }
 
-// Each call gets to know 20 of the refused payouts, and none of those delays another again.
-func TestRefusalsThatLookLikeAnOutageDelayOtherPayoutsOnlyOnce(t *testing.T) {
-	onBacklog(t, 300, 20, func(t *testing.T, s *site) {
+// A call reaches a given good payout with a chance of at least 20 in 45. All 60 calls miss one of
+// the five with a chance of 3e-15.
+func TestRefusalsThatLookLikeAnOutageBlockNoPayoutForEver(t *testing.T) {
+	onBacklog(t, 40, 5, func(t *testing.T, s *site) {
 		l := s.newLedger(s.db)
-		for call := 0; call <= 300/20; call++ {
+		for call := 0; call < 60 && s.sent() < 5; call++ {
 			require.ErrorIs(t, l.SendPayouts(t.Context(), failBad(errRefused)), errRefused)
 		}
-		require.EqualValues(t, 20, s.sent())
+		require.EqualValues(t, 5, s.sent())
 	})
 }
