@@ -120,8 +120,12 @@ func (n *node) occupants(s *peer.Server, resource string) (o occupants) {
 	key := n.keyspace().Lock(resource)
 	s.Do(func() {
 		o.tokens = s.TokensIn(s.Keys, key, s.Now())
-		if v, _ := s.Get(key); protocol.IsOffer(v.S) {
+		switch v, _ := s.Get(key); {
+		case protocol.IsOffer(v.S):
 			o.offeredTo = protocol.Place(v.S).Waiter()
+		case v.S == protocol.SharedValue && len(o.tokens) == 0:
+			// The key outlasts its last reader by a millisecond, because their ends are rounded down.
+			o.tokens = s.TokensIn(s.Keys, key, s.Now().Add(-time.Millisecond))
 		}
 		queue, _ := s.Get(n.keyspace().Queue(resource))
 		for _, place := range queue.Set {
