@@ -23,13 +23,14 @@ var deadHolder = fault{"holder died", 1, func(x *nemesis) bool {
 }}
 
 // blur returns how exact the place of a fair call is that begins now: two round trips, and those
-// that a new pool takes to connect.
+// that a new pool takes to connect. By a clock that ticks, one arrival can seem a tick later, and
+// another a tick earlier.
 func (c *client) blur() time.Duration {
 	trips := time.Duration(2)
 	if c.pool.Load().answered.ago().Abs() > time.Minute { // an idle pool closes its connections
 		trips += 6
 	}
-	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
+	return max(20*time.Millisecond, trips*2*c.w.plan.Delay) + 2*c.w.plan.Tick
 }
 
 // inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu
