@@ -55,9 +55,10 @@ func lateReplicas(s *stage) {
 // ordinaryFailover replaces a dead master in the time that Sentinels take. A lock must outlast
 // that, however long ago it was renewed.
 func ordinaryFailover(s *stage) {
-	for range 3 {
+	// The last two crashes come just before a pool of several nodes would renew.
+	for _, earliest := range []time.Duration{time.Second, time.Second, s.plan.TTL / 4, s.plan.TTL * 3 / 10} {
 		s.holdWithin(2*s.plan.wait(), s.holder, s.anyKind(), func(h *hold) {
-			s.pass(time.Second, s.plan.TTL/3)
+			s.pass(earliest, s.plan.TTL/3)
 			keys, fields := s.nodes[0].Snapshot()
 			s.nodes[0].crash()
 			s.pass(6*time.Second, 8*time.Second)
