@@ -124,7 +124,7 @@ func (n *node) occupants(s *peer.Server, resource string) (o occupants) {
 		case protocol.IsOffer(v.S):
 			o.offeredTo = protocol.Place(v.S).Waiter()
 		case v.S == protocol.SharedValue && len(o.tokens) == 0:
-			// The key outlasts its last reader by a millisecond, because their ends are rounded down.
+			// The key may outlast its last reader by a millisecond, as their ends are rounded down.
 			o.tokens = s.TokensIn(s.Keys, key, s.Now().Add(-time.Millisecond))
 		}
 		queue, _ := s.Get(n.keyspace().Queue(resource))

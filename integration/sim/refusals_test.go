@@ -2,9 +2,13 @@ package sim
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // A rival has one permit of two, and the other is offered to the call's own pool.
@@ -27,4 +31,19 @@ func TestOnlyAnOfferAtTheEndOfAWaitExcusesAFreePermit(t *testing.T) {
 		refused.theirs, refused.offered["taken"] = nil, c.offered
 		assert.False(t, refused.wasBlocked(end), "%s, without a rival", name)
 	}
+}
+
+func TestAReaderExcusesItsKeyForOneMoreMillisecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reader = protocol.ReaderMark + "token"
+		n, s, end := &node{}, peer.NewServer(), time.Now().Add(time.Second)
+		key := n.keyspace().Lock("report")
+		s.Keys[key] = peer.Value{S: protocol.SharedValue, Expires: end.Add(time.Second)}
+		s.Keys[protocol.ReadersPart+key] = peer.Value{Set: []peer.Member{{Name: reader, Score: end.UnixMilli()}}}
+
+		time.Sleep(time.Until(end) + time.Millisecond)
+		assert.Equal(t, []string{reader}, n.occupants(s, "report").tokens)
+		time.Sleep(time.Millisecond)
+		assert.Empty(t, n.occupants(s, "report").tokens)
+	})
 }
