@@ -70,8 +70,8 @@
 // A client whose clock ticks owns a lock for as long as its handle says so, and the keys must last
 // even if its clock lags by a whole tick at the deadline. It may report a loss until then. Its
 // minimum and maximum holds and its WithMaxWait may end a tick early, and its leases two. It may
-// lose a lock whose grace begins within three ticks of its renewal. The order of fair calls is less
-// exact by two ticks.
+// lose a lock whose grace begins within three ticks of its renewal. The place of its fair calls is
+// less exact by a tick.
 //
 // An empty server to which another node's name has moved may bridge that node's locks. No client
 // can tell it from a restart, see docs/internals/rare-cases.md#names-that-move.

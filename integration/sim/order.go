@@ -22,15 +22,20 @@ var deadHolder = fault{"holder died", 1, func(x *nemesis) bool {
 	}) == nil
 }}
 
-// blur returns how exact the place of a fair call is that begins now: two round trips, and those
-// that a new pool takes to connect. By a clock that ticks, one arrival can seem a tick later, and
-// another a tick earlier.
+// blur returns how exact the place of a fair call is that begins now, by a clock without ticks:
+// two round trips, and those that a new pool takes to connect.
 func (c *client) blur() time.Duration {
 	trips := time.Duration(2)
 	if c.pool.Load().answered.ago().Abs() > time.Minute { // an idle pool closes its connections
 		trips += 6
 	}
-	return max(20*time.Millisecond, trips*2*c.w.plan.Delay) + 2*c.w.plan.Tick
+	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
+}
+
+// precedes returns whether w came so much earlier that the nodes can tell. By a clock that ticks,
+// an arrival can seem a tick later or a tick earlier.
+func (w *waiting) precedes(other *waiting) bool {
+	return other.began-w.began > w.blur+w.c.machine.ticks.Tick+other.c.machine.ticks.Tick
 }
 
 // inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu
@@ -40,7 +45,7 @@ func (k *checker) inOrder(w *waiting) {
 		return
 	}
 	for other := range k.calls {
-		if other.fair && other.excludes(w) && w.began-other.began > other.blur && !other.leaves() && !other.mayYield(k.w.now()) && k.hasPlace(other) {
+		if other.fair && other.excludes(w) && other.precedes(w) && !other.leaves() && !other.mayYield(k.w.now()) && k.hasPlace(other) {
 			k.violate(ruleOrder, "%v before %v", w, other)
 			return
 		}

@@ -24,7 +24,7 @@ type waiting struct {
 	// detours is the most calls for several resources that have competed with it since the time in
 	// free.
 	detours int
-	blur    time.Duration // calls that come so much later may overtake it
+	blur    time.Duration // calls that come so much later may overtake it, ticks aside
 	backoff time.Duration // how much later than usual it may ask, see longest
 	polls   bool          // the last in its way was a dead owner whose expiry only a poll shows
 }
