@@ -151,7 +151,7 @@ var (
 	frozen         = linkFault{"frozen", (*link).Freeze, (*link).Thaw}
 	cutOff         = linkFault{"cut off", func(l *link) { l.BlackHole(true) }, func(l *link) { l.BlackHole(false) }}
 	nextReplyLost  = linkFault{"reply lost", func(l *link) { l.DropReplies(1) }, func(l *link) { l.DropReplies(0) }}
-	allRepliesLost = linkFault{"reply lost", func(l *link) { l.SwallowReplies(1 << 20) }, func(l *link) { l.SwallowReplies(0) }}
+	allRepliesLost = linkFault{"reply lost", func(l *link) { l.BlackHoleReplies(true) }, func(l *link) { l.BlackHoleReplies(false) }}
 )
 
 func delayed(d time.Duration) linkFault {
