@@ -145,8 +145,8 @@ func (p *Proxy) DropReplies(n int) {
 }
 
 // SwallowReplies is [Proxy.DropReplies], but the connection stays open and silent. The server still
-// executes what the client sends there. Such a connection stays silent after SwallowReplies(0); to
-// end that too, use [Proxy.BlackHoleReplies] instead.
+// executes what the client sends there. Such a connection stays silent after SwallowReplies(0).
+// [Proxy.BlackHoleReplies], in contrast, cuts such connections when it ends.
 func (p *Proxy) SwallowReplies(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -3,6 +3,7 @@ package drill
 import (
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func TestTheEndOfLostRepliesLeavesNoConnectionSilent(t *testing.T) {
 	client, err := l.Intercept(toServer)
 	require.NoError(t, err)
 	defer client.Close()
-	require.NoError(t, client.SetDeadline(time.Now().Add(limit)))
+	require.NoError(t, client.SetWriteDeadline(time.Now().Add(limit)))
 	require.NoError(t, server.SetDeadline(time.Now().Add(limit)))
 
 	allRepliesLost.begin(l)
@@ -34,6 +35,10 @@ func TestTheEndOfLostRepliesLeavesNoConnectionSilent(t *testing.T) {
 		_, err = server.Write([]byte("+PONG\r\n"))
 		require.NoError(t, err)
 	}
+	require.NoError(t, client.SetReadDeadline(time.Now().Add(20*time.Millisecond)))
+	_, err = client.Read(request)
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "a reply got through")
+	require.NoError(t, client.SetReadDeadline(time.Now().Add(limit)))
 	allRepliesLost.end(l)
 
 	// The connection is cut, unless the link still had the replies and delivers them now.
