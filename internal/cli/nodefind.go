@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redlock/redlock/internal/nodelist"
 	"github.com/redlock/redlock/internal/target"
 )
 
@@ -87,8 +88,8 @@ func parseName(name string) endpoint {
 
 // IsOneOfEnvNodes returns whether EnvNodes lists several nodes, and addr among them.
 func IsOneOfEnvNodes(addr string) bool {
-	entries, _ := target.SplitList(os.Getenv(EnvNodes))
-	return len(entries) > 1 && slices.ContainsFunc(entries, func(e target.ListEntry) bool {
+	entries, _ := nodelist.Split(os.Getenv(EnvNodes))
+	return len(entries) > 1 && slices.ContainsFunc(entries, func(e nodelist.Entry) bool {
 		n, err := target.ParseURL(e.Text)
 		return err == nil && parseEndpoint(n.Addrs()[0]) == parseEndpoint(addr)
 	})

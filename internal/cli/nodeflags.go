@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/redlock/redlock/internal/nodelist"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/spf13/pflag"
 )
@@ -62,7 +63,7 @@ func (s *NodeFlags) Read() (NodeList, error) {
 }
 
 // entries reads the one source that counts.
-func (s *NodeFlags) entries() (entries []target.ListEntry, err error) {
+func (s *NodeFlags) entries() (entries []nodelist.Entry, err error) {
 	source := EnvNodes
 	switch {
 	case len(s.list) > 0 && s.file != "":
@@ -73,9 +74,9 @@ func (s *NodeFlags) entries() (entries []target.ListEntry, err error) {
 		return nil, Usagef("--nodes has a password, which ps shows to every user of this machine: %s", s.passwordHint())
 	case len(s.list) > 0:
 		source = "--nodes"
-		entries, err = target.SplitList(strings.Join(s.list, "\n"))
+		entries, err = nodelist.Split(strings.Join(s.list, "\n"))
 	case s.UseEnv:
-		entries, err = target.SplitList(os.Getenv(EnvNodes))
+		entries, err = nodelist.Split(os.Getenv(EnvNodes))
 	}
 	if err != nil {
 		return nil, Usagef("%s: %v", source, err)
@@ -83,10 +84,10 @@ func (s *NodeFlags) entries() (entries []target.ListEntry, err error) {
 	return entries, nil
 }
 
-func readNodesFile(path string) (entries []target.ListEntry, err error) {
+func readNodesFile(path string) (entries []nodelist.Entry, err error) {
 	content, err := readFile(path)
 	if err == nil {
-		entries, err = target.SplitFile(content)
+		entries, err = nodelist.SplitFile(content)
 	}
 	if err != nil {
 		return nil, Usagef("--nodes-file: %v", err)

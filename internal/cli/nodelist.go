@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/goredis"
+	"github.com/redlock/redlock/internal/nodelist"
 	"github.com/redlock/redlock/internal/target"
 )
 
@@ -20,7 +21,7 @@ type NodeList struct {
 	lines []int  // of each URL in that file
 }
 
-func newNodeList(entries []target.ListEntry, file string) NodeList {
+func newNodeList(entries []nodelist.Entry, file string) NodeList {
 	l := NodeList{file: file}
 	for _, e := range entries {
 		l.URLs, l.lines = append(l.URLs, target.WithScheme(e.Text)), append(l.lines, e.Line)

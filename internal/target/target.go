@@ -1,7 +1,7 @@
 // Package target turns clients and URLs into the nodes of a pool: servers, masters that Sentinels
 // name, and hash slots of clusters.
 //
-// It reads lists and URLs as people write them, for Open and for the command. Errors about them
+// It reads URLs as people write them, for Open and for the command. Errors about them
 // never quote their input: the part that does not parse may be a password.
 package target
 

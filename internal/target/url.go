@@ -106,7 +106,7 @@ func ParseURL(text string) (URL, error) {
 		return parseSocket(u)
 	case passwordAsHost.MatchString(WithScheme(text)):
 		return URL{}, errSetting
-	case !hasScheme.MatchString(text) && checkHost(u.Hostname()) == errHost:
+	case !HasScheme(text) && checkHost(u.Hostname()) == errHost:
 		return URL{}, errHost
 	}
 
@@ -129,9 +129,12 @@ func ParseURL(text string) (URL, error) {
 	return parseServer(u)
 }
 
+// HasScheme returns whether an entry is a URL, and not host:port.
+func HasScheme(entry string) bool { return hasScheme.MatchString(entry) }
+
 // WithScheme puts redis:// before an entry that has no scheme.
 func WithScheme(entry string) string {
-	if hasScheme.MatchString(entry) {
+	if HasScheme(entry) {
 		return entry
 	}
 	return "redis://" + entry

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,11 @@ import (
 )
 
 // The URLs of this file name a group of servers: a cluster, or the Sentinels of a master.
+
+var groupURL = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
+
+// IsGroup returns whether an entry has the scheme of a cluster or of Sentinels.
+func IsGroup(entry string) bool { return groupURL.MatchString(entry) }
 
 func parseCluster(u *url.URL) (URL, error) {
 	query, err := checkGroup(u)

@@ -13,7 +13,8 @@ import (
 // up the process's connections.
 const MaxNodes = 1000
 
-var errTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
+// ErrTooMany refuses a list of more than MaxNodes.
+var ErrTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
 
 // nodeInLogin matches a:1;u:p@b:2 and u:p@a;u:p@b. Either is also one URL with a ; in its password,
 // and cutting that would show a part of the password as an address.
@@ -21,6 +22,14 @@ var nodeInLogin = regexp.MustCompile(`^[^/]*//([\w.-]+[,;]|([^/?]*@)?[\w.-]+(:\d
 
 const errNodeInLogin = reason.Text("a login seems to include another node, so the list may be a node short: begin each with redis://; " +
 	"in a password write ; as %3B and , as %2C")
+
+// CheckLogin returns an error if an entry may be two nodes, the first within the second's login.
+func CheckLogin(entry string) error {
+	if nodeInLogin.MatchString(WithScheme(entry)) {
+		return errNodeInLogin
+	}
+	return nil
+}
 
 // ParseURLs reads a list with one node in each entry. Errors and warnings name the entry, as "node
 // 2 of 3".
@@ -36,7 +45,7 @@ func ParseURLs(entries []string) (nodes []URL, warnings []error, err error) {
 // ParseNamedURLs is ParseURLs with the caller's names for the entries.
 func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, warnings []error, err error) {
 	if len(entries) > MaxNodes {
-		return nil, nil, errTooMany
+		return nil, nil, ErrTooMany
 	}
 	first := map[identity]int{}
 	for i, entry := range entries {
@@ -44,11 +53,10 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
 		}
-		if n.doubt != nil {
-			warnings = append(warnings, fmt.Errorf("%s: %w", name(i), n.doubt))
-		}
-		if nodeInLogin.MatchString(WithScheme(entry)) {
-			warnings = append(warnings, fmt.Errorf("%s: %w", name(i), errNodeInLogin))
+		for _, doubt := range []error{n.doubt, CheckLogin(entry)} {
+			if doubt != nil {
+				warnings = append(warnings, fmt.Errorf("%s: %w", name(i), doubt))
+			}
 		}
 		for _, id := range n.identities() {
 			switch j, seen := first[id]; {
@@ -81,7 +89,7 @@ func parseEntry(entry string, isOnly bool) (URL, error) {
 	entry = strings.TrimSpace(entry)
 	n, err := ParseURL(entry)
 	switch hasURL := secondURL.MatchString(entry); {
-	case err != nil && (hasURL || secondAddress.MatchString(entry) && !groupURL.MatchString(entry)):
+	case err != nil && (hasURL || secondAddress.MatchString(entry) && !IsGroup(entry)):
 		return URL{}, errSeveral
 	case err == nil && isOnly && n.Server != nil && n.Server.Network != "unix" && strings.ContainsAny(n.Server.Addr, ",;"):
 		return URL{}, errSeveral

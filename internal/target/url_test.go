@@ -110,9 +110,8 @@ func TestAMisplacedPasswordIsRefused(t *testing.T) {
 		"redis+sentinel://a?master_name=m?password=hunter2",
 	} {
 		t.Run(text, func(t *testing.T) {
-			entries, err := SplitList(text)
-			require.NoError(t, err)
-			_, _, err = ParseURLs(texts(entries))
+			entries := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '\n' })
+			_, _, err := ParseURLs(entries)
 			require.ErrorContains(t, err, "password")
 			require.NotContains(t, err.Error(), "hunter2")
 		})

@@ -1,4 +1,4 @@
-package target
+package nodelist
 
 import (
 	"strings"
@@ -10,7 +10,7 @@ import (
 func TestANumberIsNoHostInAnyLayout(t *testing.T) {
 	for _, layout := range layouts {
 		text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", "127.0.0.1:7001", "B", "7002", "C", "7003").Replace(layout)
-		_, err := SplitList(text)
+		_, err := Split(text)
 		require.ErrorContains(t, err, "a number", text)
 		_, err = SplitFile([]byte(text))
 		require.ErrorContains(t, err, "a number", text)
@@ -42,7 +42,7 @@ func TestAListWithTwoReadingsIsRefused(t *testing.T) {
 		"a:1;u:hunter2@b:2":                 "%3B",
 		strings.Repeat("hunter2", 100):      "too long",
 	} {
-		_, inValue := SplitList(text)
+		_, inValue := Split(text)
 		_, inFile := SplitFile([]byte(text))
 		for _, err := range []error{inValue, inFile} {
 			require.ErrorContains(t, err, cause, text)
@@ -52,7 +52,7 @@ func TestAListWithTwoReadingsIsRefused(t *testing.T) {
 	}
 	// In a file, the comma is a part of the password.
 	for _, text := range []string{"redis://u:12,hunter2@a:1", ":12,hunter2@a:1"} {
-		_, err := SplitList(text)
+		_, err := Split(text)
 		require.ErrorContains(t, err, "%2C", text)
 	}
 }
@@ -65,12 +65,12 @@ func TestAListWithOneReadingIsKept(t *testing.T) {
 		"redis://u:p@a:1,u:p@b:2", "rediss://a:1,redis://b:2,c:3", "u:p@a:1,b:2", "redis://a:1,u:p@b:2,c:3", "a:1,u@b:2", "redis://u@a:1,u@b:2",
 		"redis://:" + strings.Repeat("p", 2000) + "@a:1",
 	} {
-		got, err := SplitList(text)
+		got, err := Split(text)
 		require.NoError(t, err, text)
 		require.Equal(t, strings.Split(text, ","), texts(got))
 	}
 	for _, text := range []string{"a\nb\nc:7000", "rediss://a:1 b:2", `"rediss://a:1","b:2"`} {
-		_, err := SplitList(text)
+		_, err := Split(text)
 		require.NoError(t, err, text)
 	}
 }

@@ -1,4 +1,7 @@
-package target
+// Package nodelist cuts the command's list of nodes into its entries, which package target then
+// parses. It reads lists as people write them. Its errors never quote their input, which may have a
+// password.
+package nodelist
 
 import (
 	"encoding/binary"
@@ -10,23 +13,24 @@ import (
 	"unicode/utf8"
 
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/target"
 )
 
-// ListEntry is the text of one node in a list.
-type ListEntry struct {
+// Entry is the text of one node in a list.
+type Entry struct {
 	Text string
 	Line int // from 1; 0 in a JSON list
 }
 
-// SplitList cuts the value of a flag or a variable into its entries. Commas, semicolons and white
+// Split cuts the value of a flag or a variable into its entries. Commas, semicolons and white
 // space separate them. It drops what other formats put around a list: quotes, brackets, the dashes
 // and the key of YAML, REDLOCK_NODES=, and comments from a # that begins a word. It refuses a list
 // that can be read in two ways.
-func SplitList(text string) ([]ListEntry, error) { return split(text, false) }
+func Split(text string) ([]Entry, error) { return split(text, false) }
 
-// SplitFile is SplitList for the content of a file, in UTF-8 or UTF-16. There a password may have a
+// SplitFile is Split for the content of a file, in UTF-8 or UTF-16. There a password may have a
 // comma, and a line of prose is refused.
-func SplitFile(content []byte) ([]ListEntry, error) { return split(decode(content), true) }
+func SplitFile(content []byte) ([]Entry, error) { return split(decode(content), true) }
 
 var (
 	lineEnd    = regexp.MustCompile(`\r\n|\r|\n`)
@@ -37,7 +41,6 @@ var (
 	iniSection = regexp.MustCompile(`^\s*\[[\w-]+\]\s*$`)
 	fence      = regexp.MustCompile("^```\\w*$")
 	hasPort    = regexp.MustCompile(`:\d+([/?].*)?$`)
-	groupURL   = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
 )
 
 const (
@@ -47,7 +50,7 @@ const (
 	errComment  = reason.Text("an address follows a # and would be ignored: remove either")
 )
 
-func split(text string, inFile bool) (all []ListEntry, err error) {
+func split(text string, inFile bool) (all []Entry, err error) {
 	// These characters are invisible; the last ends a file of DOS.
 	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text)
 	if list := []string(nil); json.Unmarshal([]byte(text), &list) == nil {
@@ -58,7 +61,7 @@ func split(text string, inFile bool) (all []ListEntry, err error) {
 			if err := checkLine([]string{entry}, all); err != nil {
 				return nil, err
 			}
-			all = append(all, ListEntry{Text: entry})
+			all = append(all, Entry{Text: entry})
 		}
 		return all, nil
 	}
@@ -70,7 +73,7 @@ func split(text string, inFile bool) (all []ListEntry, err error) {
 	var open wrapping
 	separators := 0
 	for i, line := range lines {
-		refuse := func(err error) ([]ListEntry, error) {
+		refuse := func(err error) ([]Entry, error) {
 			if inFile {
 				err = reason.Format("line %d: %v", i+1, err)
 			}
@@ -103,15 +106,15 @@ func split(text string, inFile bool) (all []ListEntry, err error) {
 			separators += strings.Count(w, ",") + strings.Count(w, ";")
 		}
 		// This check comes before splitWord, whose time grows with the square of the separators.
-		if separators > 2*MaxNodes || len(all) > MaxNodes {
-			return nil, errTooMany
+		if separators > 2*target.MaxNodes || len(all) > target.MaxNodes {
+			return nil, target.ErrTooMany
 		}
 		entries, err := splitLine(words, inFile, &open, all)
 		if err != nil {
 			return refuse(err)
 		}
 		for _, entry := range entries {
-			all = append(all, ListEntry{entry, i + 1})
+			all = append(all, Entry{entry, i + 1})
 		}
 	}
 	if open != "" {
@@ -127,7 +130,7 @@ func beginsComment(word string) bool {
 
 // splitLine returns the entries of one line. It refuses what would silently become other nodes than
 // the writer meant.
-func splitLine(words []string, inFile bool, open *wrapping, earlier []ListEntry) (entries []string, err error) {
+func splitLine(words []string, inFile bool, open *wrapping, earlier []Entry) (entries []string, err error) {
 	for _, word := range words {
 		if err := checkWord(word); err != nil {
 			return nil, err
@@ -145,7 +148,7 @@ func splitLine(words []string, inFile bool, open *wrapping, earlier []ListEntry)
 	for i := 1; i < len(entries); i++ {
 		before, entry := entries[i-1], entries[i]
 		switch {
-		case groupURL.MatchString(before) && !hasScheme.MatchString(entry):
+		case target.IsGroup(before) && !target.HasScheme(entry):
 			return nil, reason.Text("an address follows a cluster's or Sentinels' URL: add it to that URL as ?addr=host:port, or begin another node with redis://")
 		case inFile && (isAddress(before) != isAddress(entry) || !isAddress(entry) && !punctuated):
 			return nil, reason.Text("not all of it is host:port or a URL: write each node on a line of its own, and # before a comment")
@@ -155,7 +158,7 @@ func splitLine(words []string, inFile bool, open *wrapping, earlier []ListEntry)
 }
 
 // isAddress returns whether text cannot be a mere word.
-func isAddress(text string) bool { return hasScheme.MatchString(text) || hasPort.MatchString(text) }
+func isAddress(text string) bool { return target.HasScheme(text) || hasPort.MatchString(text) }
 
 // hasAddress is isAddress for text that may have quotes or separators around it.
 func hasAddress(text string) bool { return isAddress(strings.TrimRight(text, "\"'`’”],; \t")) }

@@ -1,4 +1,4 @@
-package target
+package nodelist
 
 import (
 	"net"
@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/target"
 )
 
 // Other tools let the hosts of a list share a port or credentials, or its ports share a host. Here
@@ -55,7 +56,7 @@ func checkWord(word string) error {
 }
 
 // checkLine looks at the entries of one line. earlier are those of the lines before it.
-func checkLine(entries []string, earlier []ListEntry) error {
+func checkLine(entries []string, earlier []Entry) error {
 	before := ""
 	if len(earlier) > 0 {
 		before = earlier[len(earlier)-1].Text
@@ -80,13 +81,13 @@ func checkEntry(entry, before string) error {
 	if numberAsHost.MatchString(entry) {
 		return errNumber
 	}
-	if nodeInLogin.MatchString(WithScheme(entry)) {
-		return errNodeInLogin
+	if err := target.CheckLogin(entry); err != nil {
+		return err
 	}
 	if port := lonePort.FindStringSubmatch(entry); port != nil && mayLendHost(before, port[1]) {
 		return errLonePort
 	}
-	parts := addrOfURL.FindStringSubmatch(WithScheme(entry))
+	parts := addrOfURL.FindStringSubmatch(target.WithScheme(entry))
 	switch {
 	case parts == nil: // ParseURL says what is wrong
 	case len(parts[1]) > longestAddr: // messages would show all of it
@@ -110,7 +111,7 @@ func hasUnclearPort(addr string) bool {
 // mayLendHost returns whether an entry names another machine, on which a further server could have
 // this port.
 func mayLendHost(entry, port string) bool {
-	n, err := ParseURL(entry)
+	n, err := target.ParseURL(entry)
 	if err != nil {
 		return false
 	}

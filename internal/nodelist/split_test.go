@@ -1,4 +1,4 @@
-package target
+package nodelist
 
 import (
 	"encoding/binary"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/redlock/redlock/internal/target"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,7 +23,7 @@ var layouts = []string{
 	`[ 'A', '', 'B', 'C', ]`, "redis:\n  nodes:\n  - A\n  - B\n  - C", "A\n# old:1\nB # since 12 May\nC",
 }
 
-func texts(entries []ListEntry) (all []string) {
+func texts(entries []Entry) (all []string) {
 	for _, e := range entries {
 		all = append(all, e.Text)
 	}
@@ -50,18 +51,18 @@ func requireSameInLayout(t *testing.T, nodes []string, layout string) {
 	}
 }
 
-type listReader func(text string) ([]ListEntry, error)
+type listReader func(text string) ([]Entry, error)
 
 // listReaders split a text as a value, and as a file in each encoding.
 var listReaders = []listReader{
-	SplitList,
-	func(text string) ([]ListEntry, error) { return SplitFile([]byte(text)) },
+	Split,
+	func(text string) ([]Entry, error) { return SplitFile([]byte(text)) },
 	asUTF16File("\ufeff", binary.LittleEndian), asUTF16File("\ufeff", binary.BigEndian),
 	asUTF16File("\n", binary.LittleEndian), asUTF16File("\n", binary.BigEndian),
 }
 
 func asUTF16File(prefix string, order binary.AppendByteOrder) listReader {
-	return func(text string) ([]ListEntry, error) { return SplitFile(inUTF16(prefix+text, order)) }
+	return func(text string) ([]Entry, error) { return SplitFile(inUTF16(prefix+text, order)) }
 }
 
 func requireReadBack(t *testing.T, nodes []string, layout string, read listReader) {
@@ -90,12 +91,12 @@ func TestAFileMayHaveCommasInsideAURL(t *testing.T) {
 	for _, text := range []string{"redis://u:pa,ss@a:1", "redis://u:1,2@a", ":p@s,s@a:1", "unix:///a,b.sock", "redis://a?client_name=x,y"} {
 		got, err := SplitFile([]byte("\n" + text))
 		require.NoError(t, err)
-		require.Equal(t, []ListEntry{{text, 2}}, got)
+		require.Equal(t, []Entry{{text, 2}}, got)
 	}
 }
 
 func TestOutsideAFileEveryCommaSeparates(t *testing.T) {
-	got, err := SplitList("a:1,u:p@b:2,unix:///s,c")
+	got, err := Split("a:1,u:p@b:2,unix:///s,c")
 	require.NoError(t, err)
 	require.Equal(t, []string{"a:1", "u:p@b:2", "unix:///s", "c"}, texts(got))
 }
@@ -132,7 +133,7 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 		"```a:1\nb:2":                          "not closed",
 	} {
 		t.Run(text, func(t *testing.T) {
-			_, err := SplitList(text)
+			_, err := Split(text)
 			require.ErrorContains(t, err, want)
 			_, err = SplitFile([]byte(text))
 			require.ErrorContains(t, err, want)
@@ -147,7 +148,7 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 	// The second text has lost its line ends.
 	for _, text := range []string{"a:1, #b:2, c:3", "a:1 # first b:2 # second c:3"} {
 		t.Run(text, func(t *testing.T) {
-			_, err := SplitList(text)
+			_, err := Split(text)
 			require.ErrorContains(t, err, "follows a #")
 		})
 	}
@@ -173,7 +174,7 @@ func TestANodeThatEndsUpInCredentialsIsRefusedOrWarnedOf(t *testing.T) {
 	} {
 		t.Run(text, func(t *testing.T) {
 			entries, err := SplitFile([]byte(text))
-			_, warnings, parseErr := ParseURLs([]string{text})
+			_, warnings, parseErr := target.ParseURLs([]string{text})
 			require.NoError(t, parseErr)
 			if !warns {
 				require.NoError(t, err)
@@ -194,7 +195,7 @@ func TestAPasswordIsNoPartOfTheSocketBeforeIt(t *testing.T) {
 	for _, nodes := range []string{"unix:///run/s u:p@b:2 u:p@c:3", "unix://u:p;w:d@/run/s b:2/0 :p@c:3"} {
 		requireSameInEveryLayout(t, strings.Fields(nodes))
 	}
-	got, err := SplitList("unix:/run/s;:p@b")
+	got, err := Split("unix:/run/s;:p@b")
 	require.NoError(t, err)
 	require.Equal(t, []string{"unix:/run/s", ":p@b"}, texts(got))
 }
@@ -217,23 +218,23 @@ func TestAQueryEndsWhereItWasMeantTo(t *testing.T) {
 // Whatever stands around a password, no error and no warning shows it.
 func FuzzNoMessageShowsAPassword(f *testing.F) {
 	const secret = "s3cr3t"
-	for text := range refused {
-		before, after, _ := strings.Cut(text, "hunter2")
+	for _, text := range []string{
+		"redis://u:PW/x@a", "http://u:PW@a", "redis://u:1#PW@a", "unix://u:PW@", "redis://u:1?PW@a", "a:1,:PW@[::1]:1/2",
+		"unix:///s,:PW@b", "redis+cluster://:PW@a?addr=b:1;votes=3", "redis+sentinel://a?master_name=m&password=PW", "a:1,x=PW",
+	} {
+		before, after, _ := strings.Cut(text, "PW")
 		f.Add(before, after)
-	}
-	for text := range accepted {
-		f.Add(text+",:", "@"+text)
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {
 		text := before + secret + after
-		inValue, err1 := SplitList(text)
+		inValue, err1 := Split(text)
 		inFile, err2 := SplitFile([]byte(text))
 		messages := []error{err1, err2}
 		for _, list := range [][]string{{text, text}, texts(inValue), texts(inFile)} {
-			nodes, warnings, err := ParseURLs(list)
+			nodes, warnings, err := target.ParseURLs(list)
 			messages = append(append(messages, err), warnings...)
 			for _, n := range nodes {
-				require.NotEmpty(t, describe(n))
+				require.NotEmpty(t, n.Addrs())
 			}
 		}
 		for _, err := range messages {
@@ -262,12 +263,14 @@ func FuzzCredentialsSurviveAList(f *testing.F) {
 			"valkey+sentinel://" + login + addr + "?master_name=m&password=" + encode(password)}
 		read := listReaders[int(reader)%len(listReaders)]
 		requireReadBack(t, list, layouts[int(layout)%len(layouts)], read)
-		nodes, warnings, err := ParseURLs(list)
+		nodes, warnings, err := target.ParseURLs(list)
 		require.NoError(t, err)
 		require.Empty(t, warnings)
-		pair := " " + addr + " " + user + ":" + password
-		require.Equal(t, "tcp"+pair+" db=0 tls=false", describe(nodes[0]))
-		require.Equal(t, "cluster"+pair+" votes=5 tls=true", describe(nodes[1]))
-		require.Equal(t, "sentinel"+pair+" m :"+password+" db=0 tls=false", describe(nodes[2]))
+		server, cluster, sentinel := nodes[0].Server, nodes[1].Cluster, nodes[2].Sentinel
+		want := []string{addr, user, password}
+		require.Equal(t, want, []string{server.Addr, server.Username, server.Password})
+		require.Equal(t, want, []string{cluster.Addrs[0], cluster.Username, cluster.Password})
+		require.Equal(t, want, []string{sentinel.SentinelAddrs[0], sentinel.SentinelUsername, sentinel.SentinelPassword})
+		require.Equal(t, password, sentinel.Password)
 	})
 }
