@@ -67,7 +67,9 @@ func (r *rotation) follow(i int) target.URL {
 		n.Sentinel.Dialer = dialer
 		n.Sentinel.CredentialsProvider = func() (string, string) { now := r.login(i).Sentinel; return now.Username, now.Password }
 	default:
-		n.Server.Dialer = dialer
+		if n.Server.Dialer == nil { // an impossible address has one that refuses
+			n.Server.Dialer = dialer
+		}
 		n.Server.CredentialsProvider = func() (string, string) { now := r.login(i).Server; return now.Username, now.Password }
 	}
 	return n

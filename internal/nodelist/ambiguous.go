@@ -1,6 +1,7 @@
 package nodelist
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"regexp"
@@ -39,8 +40,11 @@ var (
 	likelyPort   = regexp.MustCompile(`:\d{4,5}$`)
 	hostAndPort  = regexp.MustCompile(`^([\w.-]+):(\d+)$`)
 	bareHost     = regexp.MustCompile(`^[\w.-]+$`)
-	loginBegins  = regexp.MustCompile(`^([^/]*//[^/?:@]*)?:\d*$`)
-	loginEnds    = regexp.MustCompile(`^[^/?:]*@`)
+
+	// A separator may have cut a password if an entry has no more than the beginning of a login, or
+	// a URL has no port, and a later entry has a login without a colon.
+	loginBegins = regexp.MustCompile(`^([^/]*//[^/?:@]*)?:\d*$|^[^/]*//([^/?]*@)?[^/?:@]*$`)
+	loginEnds   = regexp.MustCompile(`^[^/?:]*@`)
 
 	// multiHost matches a URL as MongoDB's and Lettuce's clients take it. Its groups are the s of
 	// TLS, the login, the database and the query.
@@ -52,7 +56,7 @@ func checkWord(word string) error {
 	if parts := multiHost.FindStringSubmatch(word); parts != nil && strings.Join(parts[1:], "") != "" {
 		return errMultiHost
 	}
-	return nil
+	return target.CheckForeign(word)
 }
 
 // checkLine looks at the entries of one line. earlier are those of the lines before it.
@@ -61,10 +65,12 @@ func checkLine(entries []string, earlier []Entry) error {
 	if len(earlier) > 0 {
 		before = earlier[len(earlier)-1].Text
 	}
-	for i, entry := range entries {
-		if i > 0 && loginBegins.MatchString(before) && loginEnds.MatchString(entry) {
+	mayBeInLogin := false
+	for _, entry := range entries {
+		if mayBeInLogin && loginEnds.MatchString(entry) {
 			return errCutLogin
 		}
+		mayBeInLogin = loginBegins.MatchString(entry) || mayBeInLogin && !isAddress(entry)
 		if err := checkEntry(entry, before); err != nil {
 			return err
 		}
@@ -81,7 +87,7 @@ func checkEntry(entry, before string) error {
 	if numberAsHost.MatchString(entry) {
 		return errNumber
 	}
-	if err := target.CheckLogin(entry); err != nil {
+	if err := cmp.Or(target.CheckForeign(entry), target.CheckLogin(entry)); err != nil {
 		return err
 	}
 	if port := lonePort.FindStringSubmatch(entry); port != nil && mayLendHost(before, port[1]) {

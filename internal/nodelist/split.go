@@ -34,10 +34,8 @@ func SplitFile(content []byte) ([]Entry, error) { return split(decode(content), 
 
 var (
 	lineEnd    = regexp.MustCompile(`\r\n|\r|\n`)
-	ourSetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?REDLOCK_NODES\s*=`)
-	anySetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?\w+\s*=`)
 	yamlItem   = regexp.MustCompile(`^\s*[-*]\s`)
-	yamlKey    = regexp.MustCompile(`^[A-Za-z_][\w-]*:$`)
+	yamlKey    = regexp.MustCompile(`^[A-Za-z_][\w.-]*:$`)
 	iniSection = regexp.MustCompile(`^\s*\[[\w-]+\]\s*$`)
 	fence      = regexp.MustCompile("^```\\w*$")
 	hasPort    = regexp.MustCompile(`:\d+([/?].*)?$`)
@@ -70,6 +68,9 @@ func split(text string, inFile bool) (all []Entry, err error) {
 	if len(lines) > 1 && slices.ContainsFunc(lines, iniSection.MatchString) && slices.ContainsFunc(lines, hasAddress) {
 		return nil, errSettings
 	}
+	if isEnv {
+		blankOtherSettings(lines)
+	}
 	var open wrapping
 	separators := 0
 	for i, line := range lines {
@@ -79,16 +80,10 @@ func split(text string, inFile bool) (all []Entry, err error) {
 			}
 			return nil, err
 		}
-		switch {
-		case !isEnv:
-		case ourSetting.MatchString(line) && len(all) > 0:
+		if ourSetting.MatchString(line) && len(all) > 0 {
 			return refuse(errSetTwice)
-		case ourSetting.MatchString(line):
-			line = ourSetting.ReplaceAllString(line, "")
-		case anySetting.MatchString(line):
-			continue
 		}
-		words := strings.Fields(line)
+		words := strings.Fields(ourSetting.ReplaceAllString(line, ""))
 		if at := slices.IndexFunc(words, beginsComment); at >= 0 {
 			if !inFile && len(lines) == 1 && slices.ContainsFunc(words[at:], hasAddress) {
 				// A shell may have joined the lines of a file.
@@ -101,6 +96,9 @@ func split(text string, inFile bool) (all []Entry, err error) {
 			if words = words[1:]; len(all) > 0 || len(words) > 0 && words[0][0] != '[' && !slices.ContainsFunc(words, hasAddress) {
 				return refuse(errSettings)
 			}
+		}
+		if hasKeyAndValue(words) {
+			return refuse(errSettings)
 		}
 		for _, w := range words {
 			separators += strings.Count(w, ",") + strings.Count(w, ";")
@@ -121,6 +119,17 @@ func split(text string, inFile bool) (all []Entry, err error) {
 		return nil, errUnclosed
 	}
 	return all, nil
+}
+
+// hasKeyAndValue returns whether a mere word follows a key of YAML. A key alone may be a host whose
+// port is left out.
+func hasKeyAndValue(words []string) bool {
+	for i := 1; i < len(words); i++ {
+		if yamlKey.MatchString(words[i-1]) && words[i] != `\` && !hasAddress(words[i]) && !yamlKey.MatchString(words[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // beginsComment also knows the comments of JSON, and the fences of Markdown.

@@ -14,8 +14,12 @@ const (
 	// that drops the handshake's large packets all look like that.
 	NoHandshake = "check the server, and whether the network drops large packets (MTU); only " + noTLS
 
-	noTLS    = "if its port has no TLS, use redis:// and no TLSConfig"
-	giveCert = "give --cert and --key, or set TLSConfig.Certificates"
+	// GiveCA is for a server whose CA the system does not trust.
+	GiveCA = "give --cacert the PEM file of its CA, or set TLSConfig.RootCAs"
+	// GiveCert is for a server that wants a client certificate.
+	GiveCert = "give --cert and --key, or set TLSConfig.Certificates"
+
+	noTLS = "if its port has no TLS, use redis:// and no TLSConfig"
 )
 
 // The alerts with which a server refuses a client (RFC 8446, section 6).
@@ -35,7 +39,7 @@ const (
 // if TLS may be the cause. A hang-up remains one.
 func WithTLSAdvice(err error, overTLS bool) error {
 	if overTLS { // with TLS 1.3, a write may fail before the alert is read
-		return explainNoReply(err, ": if it wants a client certificate, "+giveCert)
+		return explainNoReply(err, ": if it wants a client certificate, "+GiveCert)
 	}
 	return explainNoReply(err, ": if it wants TLS, use rediss:// or a TLSConfig")
 }
@@ -69,14 +73,14 @@ func ExplainTLS(err error) error {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		advice = "renew its certificate, or correct this machine's clock"
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.UnknownAuthorityError)):
-		advice = "give --cacert the PEM file of its CA, or set TLSConfig.RootCAs"
+		advice = GiveCA
 	case isAlert(err, certificateRequired):
-		advice = "it wants a client certificate, so " + giveCert
+		advice = "it wants a client certificate, so " + GiveCert
 	case isAlert(err, handshakeFailure):
-		advice = "if it wants a client certificate, " + giveCert
+		advice = "if it wants a client certificate, " + GiveCert
 	case isAlert(err, badCertificate, unsupportedCertificate, certificateRevoked, certificateExpired,
 		certificateUnknown, unknownCA, decryptError):
-		advice = "it wants a valid client certificate from a CA that it trusts, so " + giveCert
+		advice = "it wants a valid client certificate from a CA that it trusts, so " + GiveCert
 	default:
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -33,9 +32,10 @@ func ofCluster(o *redis.ClusterOptions) (Target, error) {
 	if len(o.Addrs) == 0 {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
 	}
-	shared := sharedOptions(o, o.Addrs[0])
+	seeds := reason.WithoutURLs(o.Addrs)
+	shared := sharedOptions(o, seeds[0])
 	t := Target{Route: dial.Route{Options: withDefaults(&shared)}}
-	t.Cluster = &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get, DialTimeout: t.Options.DialTimeout}
+	t.Cluster = &cluster.Description{Seeds: seeds, Options: each.get, DialTimeout: t.Options.DialTimeout}
 	return t, nil
 }
 

@@ -1,7 +1,6 @@
 package target
 
 import (
-	"cmp"
 	"crypto/tls"
 	"net"
 	"net/url"
@@ -39,20 +38,17 @@ func parseCluster(u *url.URL) (URL, error) {
 			return URL{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
 		}
 	}
-	skipVerify := false
-	if u.Scheme == "rediss" && query.Has("skip_verify") {
+	overTLS, skipVerify := u.Scheme == "rediss", false
+	if overTLS && query.Has("skip_verify") {
 		if skipVerify, err = strconv.ParseBool(query.Get("skip_verify")); err != nil {
-			return URL{}, errParameter
+			return URL{}, cureFor([]string{"skip_verify"}, overTLS)
 		}
-		query.Del("skip_verify")
 	}
-	query.Del("db")
-	query.Del("votes")
-	u.RawQuery = query.Encode()
+	dropParameters(u, func(name, _ string) bool { return name == "db" || name == "votes" || overTLS && name == "skip_verify" })
 
 	// 2. The rest.
 	if n.Cluster, err = redis.ParseClusterURL(u.String()); err != nil {
-		return URL{}, errParameter
+		return URL{}, blameParameter(*u, parses(redis.ParseClusterURL))
 	}
 	if c := n.Cluster.TLSConfig; c != nil {
 		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, skipVerify
@@ -67,12 +63,14 @@ func parseSentinel(u *url.URL) (URL, error) {
 	}
 	o, err := redis.ParseFailoverURL(u.String())
 	switch {
+	case err != nil && !endsInDatabase(u):
+		return URL{}, reason.Text("its path must be a database number: " + sentinelForm)
 	case err != nil:
-		return URL{}, whyRefused(u)
+		return URL{}, blameParameter(*u, parses(redis.ParseFailoverURL))
 	case o.MasterName == "":
 		return URL{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
-	case strings.Contains(o.MasterName, "password="): // messages show the name
-		return URL{}, reason.Text("its master_name seems to include the password: join parameters with &")
+	case trailingSetting.MatchString(o.MasterName): // messages show the name
+		return URL{}, reason.Text("its master_name seems to include a password or another parameter: join parameters with &")
 	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
 		return URL{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
 	}
@@ -88,17 +86,19 @@ func checkGroup(u *url.URL) (url.Values, error) {
 	if err != nil {
 		return nil, reason.Text("the query of its URL does not parse; join parameters with &, and percent-encode every special character of a password")
 	}
-	if err := checkAddress(u); err == errHost {
+	switch {
+	case u.Hostname() == "":
+		return nil, errNoHost
+	case hasListSyntax(u.Hostname()):
 		return nil, errFurtherAddress
-	} else if err != nil {
-		return nil, err
-	}
-	if len(query["addr"]) > MaxNodes {
+	case u.Port() != "" && checkPort(u.Port()) != nil:
+		return nil, errPort
+	case len(query["addr"]) > MaxNodes:
 		return nil, reason.Format("its URL has %d addresses: give at most %d", len(query["addr"]), MaxNodes)
 	}
 	for _, addr := range query["addr"] {
 		host, port, err := net.SplitHostPort(addr)
-		if cmp.Or(err, checkHost(host), checkPort(port)) != nil {
+		if err != nil || host == "" || hasListSyntax(host) || checkPort(port) != nil {
 			return nil, errFurtherAddress
 		}
 	}

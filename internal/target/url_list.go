@@ -1,6 +1,7 @@
 package target
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -37,7 +38,8 @@ func CheckLogin(entry string) error {
 // The caller must show the warnings. They are about a server without a host, with an impossible
 // address or query, with another node in its credentials, or listed twice. These are mistakes, but
 // such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a
-// server that is listed twice gets one vote. An empty list is no error here.
+// server that is listed twice gets one vote, and an impossible address is never dialled. An empty
+// list is no error here.
 func ParseURLs(entries []string) (nodes []URL, warnings []error, err error) {
 	return ParseNamedURLs(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
 }
@@ -53,12 +55,13 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
 		}
-		for _, doubt := range []error{n.doubt, CheckLogin(entry)} {
+		identities := n.identities()
+		for _, doubt := range []error{cmp.Or(n.dropImpossibleAddrs(i), n.doubt), CheckLogin(entry)} {
 			if doubt != nil {
 				warnings = append(warnings, fmt.Errorf("%s: %w", name(i), doubt))
 			}
 		}
-		for _, id := range n.identities() {
+		for _, id := range identities {
 			switch j, seen := first[id]; {
 			case !seen:
 				first[id] = i
@@ -88,6 +91,9 @@ var (
 func parseEntry(entry string, isOnly bool) (URL, error) {
 	entry = strings.TrimSpace(entry)
 	n, err := ParseURL(entry)
+	if foreign := checkWords(entry, err == nil); foreign != nil {
+		return URL{}, foreign
+	}
 	switch hasURL := secondURL.MatchString(entry); {
 	case err != nil && (hasURL || secondAddress.MatchString(entry) && !IsGroup(entry)):
 		return URL{}, errSeveral
@@ -95,6 +101,8 @@ func parseEntry(entry string, isOnly bool) (URL, error) {
 		return URL{}, errSeveral
 	case err == nil && secondLogin.MatchString(n.shownName()): // messages would show the password
 		return URL{}, errSeveral
+	case err == nil && !hasURL && trailingSetting.MatchString(n.shownName()):
+		return URL{}, errSetting
 	case err != nil || !hasURL:
 		return n, err
 	}
@@ -107,6 +115,18 @@ func parseEntry(entry string, isOnly bool) (URL, error) {
 	}
 	n.doubt = errSeveral
 	return n, nil
+}
+
+// checkWords is CheckForeign for an entry that may have blanks. If the entry parses, they belong to
+// a path or a query.
+func checkWords(entry string, parses bool) (err error) {
+	if parses {
+		return CheckForeign(entry)
+	}
+	for _, word := range strings.Fields(entry) {
+		err = cmp.Or(err, CheckForeign(word))
+	}
+	return err
 }
 
 // shownName returns the part of the URL by which messages name the node.

@@ -82,14 +82,14 @@ var refused = map[string]string{
 	"redis+cluster://a,b":                               "a parameter of its own",
 	"redis+cluster://a?addr=b:251030":                   "65535",
 	"redis+cluster://:hunter2@:":                        "no host",
-	"redis+cluster://a?password=hunter2":                "query parameter",
+	"redis+cluster://a?password=hunter2":                "the parameter password",
 	"redis+sentinel://a?password=hunter2":               "master_name",
 	"redis+sentinel://a:0?master_name=m":                "65535",
 	"redis+sentinel://a?master_name=m&replica_only=1":   "only a master",
-	"rediss://a?skip_verify=yes":                        "query parameter",
-	"rediss+sentinel://a?master_name=m&skip_verify=T":   "query parameter",
+	"rediss://a?skip_verify=yes":                        "true or false",
+	"rediss+sentinel://a?master_name=m&skip_verify=T":   "true or false",
 	"redis+sentinel://a/m":                              "database number",
-	"redis+sentinel://a?master_name=m&votes=3":          "query parameter",
+	"redis+sentinel://a?master_name=m&votes=3":          "the parameter votes",
 	"redis+sentinel://a?master_name=m&route_randomly=1": "only a master",
 }
 
@@ -110,8 +110,7 @@ func TestAMisplacedPasswordIsRefused(t *testing.T) {
 		"redis+sentinel://a?master_name=m?password=hunter2",
 	} {
 		t.Run(text, func(t *testing.T) {
-			entries := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '\n' })
-			_, _, err := ParseURLs(entries)
+			_, _, err := ParseURLs([]string{text})
 			require.ErrorContains(t, err, "password")
 			require.NotContains(t, err.Error(), "hunter2")
 		})

@@ -1,0 +1,136 @@
+package target
+
+import (
+	"cmp"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A team often has one URL for the clients of several languages. A parameter that only tunes such a
+// client is ignored. One that changes the login, the database, the topology or the checks of TLS is
+// refused, because a guess could lock on other servers, or trust the wrong one.
+
+// tuning has the names of the parameters that a pool has no use for.
+var tuning = []string{
+	// Only some versions of go-redis accept these. The command has to take a service's URL whichever
+	// version each was built with.
+	`(pipeline_)?(pool_size|min_idle_conns|read_buffer_size|write_buffer_size)|max_(idle|active)_conns`,
+	`route_by_latency_tolerance|conn_max_lifetime_reap_interval|dialer_retries|dialer_retry_timeout`,
+	`context_timeout_enabled|disable_identity|identity_suffix`,
+	// redis-py and Celery.
+	`(socket_)?(connect_)?timeout|socket_(keepalive|read_size)|retry_on_(timeout|error)|max_connections|heartbeat`,
+	`health_check_interval|(decode|legacy)_responses|encoding(_errors)?|lib_(name|version)`,
+	// ioredis.
+	`family|(connect|disconnect|command|socket|blocking)Timeout|keepAlive|noDelay|lazyConnect|connectionName`,
+	`maxRetriesPerRequest|maxLoadingRetryTime|enable(AutoPipelining|OfflineQueue|ReadyCheck)|stringNumbers`,
+	`autoResubscribe|autoResendUnfulfilledCommands|disableClientInfo|clientInfoTag`,
+	// Symfony, whose read_timeout may have a fraction that go-redis refuses.
+	`class|lazy|persistent(_id)?|retry_interval|tcp_keepalive|read_timeout`,
+	// Lettuce.
+	`clientName|library(Name|Version)`,
+}
+
+var (
+	// A value with one of the excluded characters may be the rest of a password or of a list.
+	onlyTunes = regexp.MustCompile(`(?i)^((` + strings.Join(tuning, "|") + `)=[^\s,;?@]*|(redis_)?cluster=(0|false))$`)
+
+	// asksForTLS matches the parameters that ask for no more than rediss:// does.
+	asksForTLS = regexp.MustCompile(`(?i)^(ssl_cert_reqs=(CERT_)?required|verifyPeer=FULL|` +
+		`(ssl|tls|ssl_check_hostname|ssl\[verify_peer(_name)?\])=(1|true|yes|on))$`)
+
+	// passwordInQuery matches a query that sets a password, or is what follows the ? of one. If such
+	// a query does not parse, go-redis drops it, and other pieces of the password may become hosts.
+	passwordInQuery = regexp.MustCompile(`(^|&)(password|auth)=|^([^=]*|[^=]*[^a-z_=][^=]*=.*)@`)
+)
+
+// dropNeedless removes the parameters that make no difference to a pool.
+func dropNeedless(u *url.URL, overTLS bool) {
+	dropParameters(u, func(name, value string) bool {
+		return onlyTunes.MatchString(name+"="+value) || overTLS && asksForTLS.MatchString(name+"="+value)
+	})
+}
+
+// dropParameters empties parameters, so that the others keep their numbers for messages.
+func dropParameters(u *url.URL, drop func(name, value string) bool) {
+	parameters := strings.Split(u.RawQuery, "&")
+	for i, parameter := range parameters {
+		if drop(cutParameter(parameter)) {
+			parameters[i] = ""
+		}
+	}
+	u.RawQuery = strings.Join(parameters, "&")
+}
+
+// cutParameter returns the decoded name of a parameter, and its value as it is written.
+func cutParameter(parameter string) (name, value string) {
+	name, value, _ = strings.Cut(parameter, "=")
+	name, _ = url.QueryUnescape(name)
+	return name, value
+}
+
+// cure says what to write in the place of some parameters.
+type cure struct {
+	names  string // separated by blanks
+	advice string
+	isTLS  bool
+}
+
+// cures has the parameters that a message may name: any other name may be a piece of a password.
+// The topology comes first, because it decides where the rest belongs.
+var cures = []cure{
+	{names: "redis_sentinel sentinel sentinel_master sentinelMasterId master_name", advice: sentinelForm},
+	{names: "redis_cluster cluster addr votes", advice: "for a cluster, write redis+cluster://:password@host:port?addr=host2:port"},
+	{names: "host port path", advice: "write each server as redis://host:port"},
+	{names: "role readOnly failover", advice: "leave it out, because only a master can grant locks"},
+	{names: "password username auth credential_provider sentinelPassword sentinelUsername",
+		advice: "write the login after the //, as in redis://:password@host or redis://user:password@host"},
+	{names: "database dbindex virtual_host", advice: "name it db, as in ?db=1"},
+	{names: "keyPrefix", advice: "leave it out, and set WithKeyPrefix"},
+	{names: "ssl_cert_reqs ssl_check_hostname verifyPeer ssl[verify_peer] ssl[verify_peer_name] ssl[allow_self_signed]", isTLS: true,
+		advice: "leave it out, and for a private CA " + reason.GiveCA + "; or write skip_verify=true, with which anybody can pose as the server"},
+	{names: "ssl_ca_certs ssl_ca_path ssl_ca_data ssl[cafile] ssl[capath]", isTLS: true, advice: "leave it out, and " + reason.GiveCA},
+	{names: "ssl_certfile ssl_keyfile ssl_password ssl[local_cert] ssl[local_pk]", isTLS: true, advice: "leave it out, and " + reason.GiveCert},
+	{names: "skip_verify", isTLS: true, advice: "it must be true or false"},
+	{names: "ssl tls ssl_min_version ssl_ciphers ssl_validate_ocsp ssl_validate_ocsp_stapled", isTLS: true, advice: "leave it out"},
+}
+
+// blameParameter returns what to do about a URL that go-redis has refused for its query. Its own
+// error would quote the URL. accepts tells whether go-redis takes a URL.
+func blameParameter(u url.URL, accepts func(string) bool) error {
+	var refused []string
+	first := 0
+	for i, parameter := range strings.Split(u.RawQuery, "&") {
+		if u.RawQuery = parameter; !accepts(u.String()) {
+			name, _ := cutParameter(parameter)
+			refused, first = append(refused, name), cmp.Or(first, i+1)
+		}
+	}
+	if err := cureFor(refused, u.Scheme == "rediss"); err != nil {
+		return err
+	}
+	return reason.Format("query parameter %d of its URL is unknown or has a wrong value: leave it out; in a password write ? as %%3F and & as %%26", first)
+}
+
+// cureFor returns what to write instead of the parameters with these names; nil if it knows none.
+func cureFor(refused []string, overTLS bool) error {
+	for _, c := range cures {
+		for _, name := range strings.Fields(c.names) {
+			// Symfony writes host[a:6379] and auth[].
+			is := func(given string) bool {
+				return strings.EqualFold(given, name) || !c.isTLS && strings.HasPrefix(given, name+"[")
+			}
+			if !slices.ContainsFunc(refused, is) {
+				continue
+			}
+			if c.isTLS && !overTLS {
+				c.advice = "leave it out, and for TLS begin the URL with rediss://"
+			}
+			return reason.Format("its URL has the parameter %s: %s", name, c.advice)
+		}
+	}
+	return nil
+}
