@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/diagnosis"
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -29,7 +31,8 @@ const (
 //
 // Each test may call it, also in parallel and while locks are held: it changes nothing where a
 // majority votes already. Otherwise it ends the test if a server does not answer, has the key of a
-// lock, or has restarted with its data.
+// lock, or has restarted with its data. It logs why a server that it has marked would still have no
+// vote with default settings.
 //
 // Tests that share servers and a key prefix must also share the [settings] that all pools of a
 // prefix have to agree on. A flushed server looks new, so close all pools before you flush, and
@@ -59,23 +62,33 @@ func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.Univ
 	k := keyspace{prefix: prefix, slots: target.Slots(nodes)}
 	for i, n := range nodes {
 		client, plain := clients[min(i, len(clients)-1)].(*redis.Client)
-		if !plain {
+		if !plain || reason.IsURL(client.Options().Addr) { // messages would show the URL
 			client = redis.NewClient(goredis.Connection(n.Options))
 			defer client.Close()
 		}
 		k.clients = append(k.clients, client)
 	}
-	switch err := k.initUnlessInUse(); {
+	doctor := diagnosis.Keyspace{Nodes: nodes, Prefix: prefix}
+	marked, err := k.initUnlessInUse()
+	switch {
 	case errors.As(err, new(*voters.UsedError)):
 		// Its own text promises that the votes return, but that takes a pool, and none may be open.
 		t.Fatal(`redlocktest: the servers were used before, and too few of them vote; no node was changed: ` +
 			`close all pools, flush the servers and call Init again. ` +
 			`Start a reused container with --save "" and without the AOF, so that it restarts empty`)
 	case err != nil:
-		t.Fatal(err)
+		t.Fatal(doctor.ExplainInit(context.Background(), err))
 	}
 	if err := k.forgetBestEffort(); err != nil {
 		t.Fatal("redlocktest: ", err)
+	}
+	if !marked {
+		return
+	}
+	for i, problem := range doctor.Problems(context.Background()) {
+		if problem != "" { // no failure: the test's pool may have other settings
+			t.Logf("redlocktest: node %s is initialised, but %s", nodes[i].Name, problem)
+		}
 	}
 }
 
@@ -92,23 +105,22 @@ var initializing sync.Mutex
 
 // initUnlessInUse writes only through package voters, which refuses a keyspace in which a lock may
 // be held.
-func (k keyspace) initUnlessInUse() error {
+func (k keyspace) initUnlessInUse() (marked bool, err error) {
 	initializing.Lock()
 	defer initializing.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
-	var err error
 	var before []protocol.State
 	for {
 		now := k.readStates(ctx)
 		switch {
 		case needsNoInit(now):
-			return nil
+			return false, nil
 		case err != nil && (slices.Equal(now, before) || ctx.Err() != nil):
-			return err
+			return false, err
 		}
 		if before, err = now, voters.InitAfterBestEffort(ctx, k.clients, k.slots, k.prefix); err == nil {
-			return nil
+			return true, nil
 		}
 		time.Sleep(rand.N(50 * time.Millisecond))
 	}

@@ -25,10 +25,11 @@ const (
 // cluster is a node for each of its votes. A client connects to whichever server is the node's
 // master at that time.
 type Nodes struct {
-	List    NodeList
-	Targets []target.Target // they dial with the clients' timeouts
-	Clients []*redis.Client
-	entries []target.URL
+	List     NodeList
+	Targets  []target.Target // they dial with the clients' timeouts
+	ForPools []target.Target // they dial with the timeouts of the URLs, as a service would
+	Clients  []*redis.Client
+	entries  []target.URL
 }
 
 // NewNodes makes the clients. It sends nothing yet.
@@ -38,6 +39,9 @@ func NewNodes(list NodeList) (*Nodes, error) {
 		return nil, err
 	}
 	n := &Nodes{List: list, entries: entries}
+	if n.ForPools, err = list.targets(entries); err != nil {
+		return nil, err
+	}
 	n.Targets, err = n.TargetsWith(func(given time.Duration, isGroup bool) time.Duration {
 		switch {
 		case given > 0:

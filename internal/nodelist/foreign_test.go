@@ -44,7 +44,7 @@ func TestParametersThatOnlyTuneAnotherClientAreIgnored(t *testing.T) {
 
 func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 	const (
-		login     = "redis://:password@host"
+		login     = ":password@"
 		sentinels = `redis\+sentinel://host:26379/0\?addr=host2:26379&master_name=NAME`
 		socket    = "unix://:password@/path"
 	)
@@ -57,7 +57,7 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 		"rediss://a?ssl_cert_reqs=required&ssl_ca_certs=%2Fca.pem":  "ssl_ca_certs: .*--cacert",
 		"rediss://a?ssl_certfile=c.pem&ssl_password=hunter2":        "ssl_certfile: .*--cert and --key",
 		"redis://a?db=1&password=hunter2":                           "password: .*" + login,
-		"unix:///run/redis.sock?db=0&password=hunter2":              "password: .*after the //",
+		"unix:///run/redis.sock?db=0&password=hunter2":              "password: .*" + login,
 		"redis+socket:///run/redis.sock?virtual_host=2":             socket,
 		"socket:///run/redis.sock":                                  socket,
 		"unix:///run/redis.sock?virtual_host=2":                     `virtual_host: .*\?db=`,

@@ -12,7 +12,7 @@ import (
 const (
 	// NoHandshake is for a handshake that times out. A port without TLS, a frozen server and a path
 	// that drops the handshake's large packets all look like that.
-	NoHandshake = "check the server, and whether the network drops large packets (MTU); only " + noTLS
+	NoHandshake = noTLS + "; otherwise check the server, and whether the network drops large packets (MTU)"
 
 	// GiveCA is for a server whose CA the system does not trust.
 	GiveCA = "give --cacert the PEM file of its CA, or set TLSConfig.RootCAs"

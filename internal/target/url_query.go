@@ -87,7 +87,7 @@ var cures = []cure{
 	{names: "host port path", advice: "write each server as redis://host:port"},
 	{names: "role readOnly failover", advice: "leave it out, because only a master can grant locks"},
 	{names: "password username auth credential_provider sentinelPassword sentinelUsername",
-		advice: "write the login after the //, as in redis://:password@host or redis://user:password@host"},
+		advice: "write the login after the //, as :password@ or user:password@"},
 	{names: "database dbindex virtual_host", advice: "name it db, as in ?db=1"},
 	{names: "keyPrefix", advice: "leave it out, and set WithKeyPrefix"},
 	{names: "ssl_cert_reqs ssl_check_hostname verifyPeer ssl[verify_peer] ssl[verify_peer_name] ssl[allow_self_signed]", isTLS: true,

@@ -73,7 +73,9 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	if f.server.Fault == nil { // a fault may say the same
 		f.Advise(f.MemoryAdvice())
 	}
-	f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
+	if vs.Guard > 0 {
+		f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
+	}
 	return f
 }
 
@@ -102,7 +104,9 @@ func (f *Finding) Advise(what error) {
 // Refused records why the server refuses the commands of a lock, if it does. That takes the place
 // of what the inspection has found, unless the refusal is only a symptom: of a kind of server that
 // never votes, or of a slot that is not served.
-func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.slotFault, why, f.fault) }
+func (f *Finding) Refused(why error) {
+	f.fault = f.server.Misuse.Explain(cmp.Or(f.server.Fault, f.slotFault, why, f.fault))
+}
 
 // Forbidden is Refused for missing ACL permissions. They are shown even beside another cause, so
 // that one check lists all there is to do.
@@ -135,6 +139,9 @@ func (vs *Voters) Judge(findings []*Finding) {
 			f.Why = cmp.Or(f.fault, unseated)
 		}
 		f.Why = cmp.Or(f.Why, dry.explainMarker(i), unseated, dry.explainQuarantine())
+		if vs.Guard == 0 {
+			f.Advise(f.server.Misuse.Advice(f.Why))
+		}
 		f.Advise(vs.cfg.sharedMasterAdvice(i, func(j int) string { return dry.table.nodes[j].process }))
 	}
 }

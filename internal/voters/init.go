@@ -47,6 +47,20 @@ func (*UsedError) Error() string {
 	return "redlock: the nodes were used before: each has its vote, or gets it back by itself after its restart delay; no node was changed"
 }
 
+// SilentError says that a node has not answered Init, or has refused its first command. Pool.Check
+// explains that better than a plain client can.
+type SilentError struct {
+	Node int
+	Why  error
+	name string
+}
+
+func (e *SilentError) Error() string { return initRefusal(e.name, e.Why).Error() }
+
+func initRefusal(node string, why error) error {
+	return fmt.Errorf("redlock: node %s: %w; no node was changed", node, why)
+}
+
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot.
 // slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
@@ -66,14 +80,16 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 	var names []string
 	var found []inspectionResult
 	var authors markerAuthors
-	refusal := func(i int, why error) error {
-		return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], why)
-	}
 	for i, client := range clients {
-		got, err := cfg.inspectForInit(ctx, client, i, len(clients))
-		names, found = append(names, client.Options().Addr), append(found, got)
+		inspection, login := cfg.inspectionCommands(i, alreadyKnown{}), client.Options()
+		sendInTurn(ctx, client, inspection)
+		if err := inspection[0].Err(); err != nil {
+			return &SilentError{Node: i, Why: reason.WithoutSecrets(err, login.Username, login.Password), name: login.Addr}
+		}
+		got, err := cfg.judgeForInit(inspection, i, len(clients))
+		names, found = append(names, login.Addr), append(found, got)
 		if err = cmp.Or(err, duplicateError(names, i, func(j int) string { return found[j].server.Process })); err != nil {
-			return refusal(i, err)
+			return initRefusal(names[i], err)
 		}
 		authors = append(authors, cfg.authorOf(got.stored, got.server, 0))
 	}
@@ -85,7 +101,7 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 	bestEffort := authors.bestEffortUse()
 	switch {
 	case yieldToBestEffort && bestEffort != nil && !(bestEffort.OnMost && (wasUsed || isCleared)):
-		return refusal(bestEffort.Node, UsedByBestEffort)
+		return initRefusal(names[bestEffort.Node], UsedByBestEffort)
 	case wasUsed:
 		used := new(UsedError)
 		for _, got := range found {
@@ -97,7 +113,7 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 	}
 	for i, client := range clients {
 		if err := searchLocks(ctx, client, cfg.KeysOf(i), o.Keys == ""); err != nil {
-			return refusal(i, err)
+			return initRefusal(names[i], err)
 		}
 	}
 
@@ -138,20 +154,10 @@ func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
 	return roster.Bootstrap(cfg.Nodes, runs, stored, time.Now())
 }
 
-// inspectForInit inspects node i of n. It returns an error if the server must not vote, or has a
-// marker of a keyspace with another number of nodes, or an unknown one. A marker that an earlier
-// Init has left unused is no obstacle.
-func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, n int) (inspectionResult, error) {
-	inspection := cfg.inspectionCommands(i, alreadyKnown{})
-	sendInTurn(ctx, client, inspection)
-	if err := inspection[0].Err(); err != nil {
-		overTLS := client.Options().TLSConfig != nil
-		err = reason.WithTLSAdvice(err, overTLS)
-		if overTLS && errors.Is(err, context.DeadlineExceeded) {
-			err = reason.Text("no connection in time: " + reason.NoHandshake)
-		}
-		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
-	}
+// judgeForInit reads the inspection of node i of n. It returns an error if the server must not
+// vote, or has a marker of a keyspace with another number of nodes, or an unknown one. A marker that
+// an earlier Init has left unused is no obstacle.
+func (cfg *config) judgeForInit(inspection []redis.Cmder, i, n int) (inspectionResult, error) {
 	got := cfg.parseInspection(i, inspection)
 	// A keyspace of n nodes is no error here. InitSlots reports it once it has seen them all.
 	switch m := got.stored.Marker; {

@@ -142,11 +142,15 @@ func refusalError(what string, err error) error {
 	return reason.Text(what + ": " + said.Error())
 }
 
-// adviceFor returns what an operator should change on a server to make its failovers safe. A pool
-// without a guard promises nothing about failovers, and so has no advice.
+// adviceFor returns what an operator should change about a server that votes. A pool without a
+// guard promises nothing about failovers, and warns only of what gives two owners without any fault.
+// It meets a read-only replica in each ordinary failover.
 func (cfg *config) adviceFor(s serverinfo.Server) []error {
-	if cfg.Guard == 0 {
-		return nil
+	switch {
+	case cfg.Guard > 0:
+		return s.Advice(cfg.Failover)
+	case s.Misuse == serverinfo.WritableReplica:
+		return []error{s.Misuse}
 	}
-	return s.Advice(cfg.Failover)
+	return nil
 }

@@ -34,10 +34,14 @@ func (v *Voter) HeardCensus(at cluster.Location) {
 }
 
 // DoubtSlot takes the error with which a request was answered. If the server refuses the slot, it
-// has the server inspected, and returns the reason for the caller. Otherwise it returns nil.
+// has the server inspected, and returns the reason for the caller. Otherwise it returns nil. For a
+// node that is no slot, it returns the error, and says so if its server belongs to a cluster.
 func (v *Voter) DoubtSlot(err error) error {
+	if !v.cfg.Slot(v.node).InCluster() {
+		return v.server.Misuse.Explain(err)
+	}
 	why := slotError(err)
-	if why == nil || !v.cfg.Slot(v.node).InCluster() {
+	if why == nil {
 		return nil
 	}
 	if v.fault == nil {

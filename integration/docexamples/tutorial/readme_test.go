@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,26 @@ func TestTheREADMEsProgramLocksAtOnceOnANewServer(t *testing.T) {
 	printed, err := runProgram(t, onServers(t, program, set))
 	require.NoError(timing.Sensitive(t), err, printed)
 	require.Regexp(t, `(?m)^[\d/]+ [\d:]+ locked$`, printed)
+}
+
+func TestTheREADMEsProgramAndTheCommandTakeAURLOfRedisPy(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reads its CAs from SSL_CERT_FILE")
+	}
+	cert := servers.NewCertificate(t)
+	_, addr := servers.StartTLS(t, cert, servers.WithPassword("p@ss/word"))
+	url := "rediss://default:p%40ss%2Fword@" + addr + "/1?ssl_cert_reqs=required&socket_timeout=5&health_check_interval=30"
+	program, _ := readmeCode(t)
+	printed, err := runProgram(t, strings.Replace(program, "127.0.0.1:6379", url, 1), "SSL_CERT_FILE="+cert.File)
+	require.NoError(timing.Sensitive(t), err, printed)
+	require.Regexp(t, `(?m)^[\d/]+ [\d:]+ locked$`, printed)
+
+	run := exec.CommandContext(t.Context(), "go", "-C", "../../..", "run", "-ldflags=-s", "./cmd/redlock",
+		"run", "--best-effort", "--cacert", cert.File, "--wait", "20", "report", "--", "echo", "locked")
+	run.Env = append(os.Environ(), "REDLOCK_NODES="+url)
+	out, err := run.CombinedOutput()
+	require.NoError(timing.Sensitive(t), err, "%s", out)
+	require.Regexp(t, "(?m)^locked$", string(out))
 }
 
 func TestTheREADMEsQuorumLocksAtOnceAfterInit(t *testing.T) {
@@ -68,7 +89,7 @@ func onServers(t *testing.T, code string, set *servers.Set) string {
 
 // runProgram builds a program with this module's requirements, and returns what it prints. It has
 // less time than a new server waits for its vote.
-func runProgram(t *testing.T, source string) (string, error) {
+func runProgram(t *testing.T, source string, env ...string) (string, error) {
 	bin := filepath.Join(t.TempDir(), "main")
 	require.NoError(t, os.WriteFile(bin+".go", []byte(source), 0o600))
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", bin, bin+".go").CombinedOutput()
@@ -76,6 +97,8 @@ func runProgram(t *testing.T, source string) (string, error) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	out, err = exec.CommandContext(ctx, bin).CombinedOutput()
+	program := exec.CommandContext(ctx, bin)
+	program.Env = append(os.Environ(), env...)
+	out, err = program.CombinedOutput()
 	return string(out), err
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
@@ -150,13 +149,4 @@ func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {
 	var lost *redlock.LostError
 	require.ErrorAs(t, lock.Err(), &lost)
 	require.Equal(t, redlock.LossRevoked, lost.Reason)
-}
-
-func TestAServerOfAClusterIsNotTakenForTheCluster(t *testing.T) {
-	s, err := server.NewServer("127.0.0.1:0")
-	require.NoError(t, err)
-	defer s.Close()
-	require.NoError(t, s.Register("INFO", func(c *server.Peer, _ string, _ []string) { c.WriteBulk("cluster_enabled:1\r\n") }))
-	_, said := clitest.Execute(t, cli.ExitIncomplete, "inspect", "k", "--nodes", s.Addr().String())
-	require.Contains(t, said, "to see the cluster's locks")
 }

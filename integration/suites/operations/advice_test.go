@@ -18,6 +18,7 @@ import (
 )
 
 // Advice depends on a server's exact error, and on what go-redis leaves of it. No fake shows that.
+// The commonest mistakes are in ../mistakes, which tries each at every entry point.
 
 func TestARealServersRefusalGetsItsAdvice(t *testing.T) {
 	const (
@@ -30,21 +31,16 @@ func TestARealServersRefusalGetsItsAdvice(t *testing.T) {
 	)
 	as := func(login, url string) string { return strings.Replace(url, "//", "//"+login+"@", 1) }
 	for name, c := range map[string]struct{ args, url, says string }{
-		"no password":                {password, plain, "NOAUTH.*Put the user name"},
-		"a wrong password":           {password, as(":mistyped", plain), "WRONGPASS.*Check the user name"},
 		"an unknown user":            {"", as("nobody:mistyped", plain), "WRONGPASS.*Check the user name"},
-		"no password for a cluster":  {password, cluster, "NOAUTH.*Put the user name"},
+		"no password for a cluster":  {password, cluster, "NOAUTH.*Put the password"},
 		"a wrong one for a cluster":  {password, as(":mistyped", cluster), "WRONGPASS.*Check the user name"},
 		"no SCRIPT":                  {"--rename-command script other", plain, "it has no SCRIPT LOAD"},
-		"SCRIPT is denied":           {user + "-script", as("u:right-password", plain), `may not run SCRIPT|grant it \+script\|load`},
 		"SELECT is denied":           {user + "-select", as("u:right-password", plain) + "/1", `may not run SELECT|grant it \+select`},
 		"INFO is denied":             {user + "-info", as("u:right-password", plain), `grant (it|its user) \+info`},
 		"CLUSTER is denied":          {inCluster + user + "-cluster", as("u:right-password", cluster), `grant its user \+cluster\|slots`},
 		"no CLUSTER":                 {"--rename-command cluster other", cluster, "it is no cluster node"},
-		"a server as a cluster":      {"", cluster, "it is no cluster node"},
 		"a cluster without slots":    {inCluster, cluster, "create the cluster first"},
 		"a server as a Sentinel":     {"", sentinels, "it is not a Sentinel"},
-		"a Sentinel as a server":     {"--sentinel", plain, "it is a Sentinel"},
 		"a Sentinel as a cluster":    {"--sentinel", cluster, "it is a Sentinel|it is no cluster node"},
 		"no password for a Sentinel": {"--sentinel " + password, sentinels, "it refuses the login"},
 		"a wrong one for a Sentinel": {"--sentinel " + password, as(":mistyped", sentinels), "it refuses the login"},
@@ -54,12 +50,6 @@ func TestARealServersRefusalGetsItsAdvice(t *testing.T) {
 			requireAdvice(t, guarded(t, fmt.Sprintf(c.url, s.Addr())), c.says)
 		})
 	}
-}
-
-func TestAServerWithTLSIsNamedThoughItResetsTheConnection(t *testing.T) {
-	cert := servers.NewCertificate(t)
-	_, addr := servers.StartTLS(t, cert)
-	requireAdvice(t, guarded(t, "redis://"+addr), "use rediss://")
 }
 
 // A reset during the login is what a TLS port does, too.
@@ -78,12 +68,6 @@ func TestAResetOfANewPoolsFirstConnectionFailsNoCall(t *testing.T) {
 	require.NoError(t, err)
 	defer p.Close()
 	Succeeds(t, Unlocked(p.TryLock(bg, "a")))
-}
-
-func TestAClustersCrossSlotErrorGetsItsAdvice(t *testing.T) {
-	s := oneProcess(t, servers.WithArgs("--cluster-enabled", "yes"))
-	require.NoError(t, s.Client().ClusterAddSlotsRange(bg, 0, 16383).Err())
-	requireAdvice(t, bestEffort(t, s.URL()), "CROSSSLOT: it has hash slots")
 }
 
 func TestAServerWithTooManyClientsIsNotTakenForAProxy(t *testing.T) {

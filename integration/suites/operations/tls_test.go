@@ -61,7 +61,7 @@ func TestTLSBehindAPathThatDropsLargePacketsNamesThatCause(t *testing.T) {
 	require.NoError(t, err)
 	defer path.Close()
 	p := bestEffort(t, "rediss://"+path.Addr().String()+"?dial_timeout=1s")
-	requireAdvice(t, p, "drops large packets.*only if its port has no TLS")
+	requireAdvice(t, p, "otherwise .*drops large packets")
 }
 
 func TestAFrozenServerThatHasSpokenTLSIsNotSuspected(t *testing.T) {

@@ -61,11 +61,7 @@ Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if locks do not work,
 
 func (r *doctorRun) run(ctx context.Context) error {
 	// It has the dial timeout of run and of services, or it would fail distant nodes that they use.
-	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration { return given })
-	if err != nil {
-		return err
-	}
-	pool, err := r.newPool(targets, r.serviceOptions(ctx)...)
+	pool, err := r.newPool(r.nodes.ForPools, r.serviceOptions(ctx)...)
 	if err != nil {
 		return err
 	}

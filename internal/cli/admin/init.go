@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/diagnosis"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
@@ -73,19 +74,24 @@ func (r *initRun) run(ctx context.Context) error {
 	err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
 	var used *voters.UsedError
 	if err != nil && !errors.As(err, &used) {
+		err = diagnosis.Keyspace{Nodes: r.nodes.Targets, Prefix: r.prefix}.ExplainInit(ctx, err)
 		return cli.Exitf(cli.ExitIncomplete, "%s", r.nodes.Redact(cli.Reason(err)))
 	}
 
 	// 3. Say what has become of each.
 	r.wrapped(r.keyspace())
-	first := "the first client connects"
+	first, problems := "the first client connects", make([]string, r.nodes.Len())
 	if use := r.findBestEffort(ctx); use != nil { // init was repeated, and has changed nothing
 		r.warnOfBestEffort(use)
 		first = "a client connects with --guard or WithRestartGuard"
+	} else if used == nil {
+		problems = diagnosis.Keyspace{Nodes: r.nodes.ForPools, Prefix: r.prefix}.Problems(ctx)
 	}
 	for i := range r.nodes.Len() {
 		state := "grants locks as soon as " + first
 		switch {
+		case problems[i] != "":
+			state = "initialised, but " + cli.NameFlags(problems[i])
 		case used != nil && used.Waits[i]:
 			state = "not changed: it restarted or may have lost locks, so it has no vote during the restart delay; redlock ready --wait 2m returns when it votes, if given your services' settings"
 		case used != nil:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -145,6 +146,7 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 		s.allVoted = s.history.Now()
 	}
 	if !ok && s.ctx.Err() == nil {
+		why = strings.Replace(why, ":\n  ", ": ", 1) // the error is printed as one line
 		return fmt.Errorf("the drill has not begun, because not all nodes answer and have a vote: %s", s.names.Replace(why))
 	}
 	return nil

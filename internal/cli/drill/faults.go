@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/diagnosis"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -74,9 +75,9 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 			continue
 		}
 		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			why := reason.OfKnownServer(err)
+			why := reason.OfKnownServer(err) // a new pool would not know that its TLS settings fit
 			if !s.connected {
-				why = reason.WithTLSAdvice(err, o.Targets[i].Options.TLSConfig != nil)
+				why = diagnosis.Keyspace{Nodes: o.Targets, Prefix: o.List.Prefix}.Explain(ctx, i, err)
 			}
 			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(cli.Reason(why)))
 		}

@@ -87,10 +87,6 @@ func (v *services) awaitVotes(ctx context.Context) error {
 // servers over from best-effort clients.
 func (v *services) newPool() (*redlock.Pool, error) {
 	const leastNodeTimeout = 2 * time.Second // as for redlock doctor: no lock waits for this pool
-	targets, err := v.nodes.TargetsWith(asGiven)
-	if err != nil {
-		return nil, err
-	}
 	ttl := cmp.Or(v.agreed.Guard, cli.DefaultTTL)
 	opts := []redlock.Option{redlock.WithLogger(nil), cli.GuardOption(v.agreed.Guard, v.agreed.Guard == 0),
 		redlock.WithFailover(v.agreed.Failover), redlock.WithTTL(ttl),
@@ -98,5 +94,5 @@ func (v *services) newPool() (*redlock.Pool, error) {
 	if v.agreed.Nodes == v.nodes.Len() {
 		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(v.agreed.Need)))
 	}
-	return v.nodes.NewPool(targets, opts...)
+	return v.nodes.NewPool(v.nodes.ForPools, opts...)
 }

@@ -64,8 +64,8 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 		v.kind = bestEffortServices
 	case forbidden:
 		v.why = "an ACL does not let the drill's user lock there"
-	case !used && unread != nil:
-		v.why = "it cannot be read: " + v.nodes.Redact(cli.Reason(unread))
+	case !used && unread >= 0:
+		v.why = "it cannot be read: " + cli.NameFlags(cmp.Or(health.Nodes[unread].Problem, "a node has not answered"))
 	case !used:
 		v.why = "nothing shows that a service uses it (see --prefix)"
 	case v.agreed.Legacy:
@@ -86,23 +86,23 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 
 func lacksPermissions(text string) bool { return strings.HasPrefix(text, survey.LacksPermissions) }
 
-// readRosters returns each node's roster, which is empty if it has none. err is that of the first
-// node that cannot be read.
-func (v *services) readRosters(ctx context.Context) (rosters []roster.Roster, err error) {
+// readRosters returns each node's roster, which is empty if it has none. unread is the first node
+// that cannot be read, or -1.
+func (v *services) readRosters(ctx context.Context) (rosters []roster.Roster, unread int) {
 	rosters = make([]roster.Roster, v.nodes.Len())
-	errs := make([]error, v.nodes.Len())
+	failed := make([]bool, v.nodes.Len())
 	var all sync.WaitGroup
 	for i, c := range v.nodes.Clients {
 		all.Go(func() {
 			stored, err := c.HMGet(ctx, v.nodes.Keys(i).State(), protocol.RosterField).Result()
-			if errs[i] = err; len(stored) > 0 {
+			if failed[i] = err != nil; len(stored) > 0 {
 				text, _ := stored[0].(string)
 				rosters[i], _ = roster.Parse(text, v.nodes.Len()) // a damaged one counts as none
 			}
 		})
 	}
 	all.Wait()
-	return rosters, cmp.Or(errs...)
+	return rosters, slices.Index(failed, true)
 }
 
 // findStranger returns a node that may not be one of the services', although the drill has as many

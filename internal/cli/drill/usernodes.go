@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,8 +19,7 @@ import (
 // deletes no keys but its own.
 type userNodes struct {
 	*cli.Nodes
-	space    keyspace
-	forPools []target.Target // with the dial timeouts of the URLs
+	space keyspace
 	// masters has the run ID of each slot's master, if a cluster has several votes; "" if it has
 	// not answered.
 	masters     []string
@@ -51,8 +49,7 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 	if o.Nodes, err = cli.NewNodes(list); err != nil {
 		return nil, err
 	}
-	o.forPools, err = o.TargetsWith(asGiven)
-	if err = cmp.Or(err, c.check(o)); err != nil {
+	if err := c.check(o); err != nil {
 		o.Close()
 		return nil, err
 	}
@@ -65,11 +62,8 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 	return o, nil
 }
 
-// asGiven leaves a URL's dial timeout, or else the library's default, as a service would.
-func asGiven(dialTimeout time.Duration, _ bool) time.Duration { return dialTimeout }
-
 func (o *userNodes) Addr(i int) string          { return o.Targets[i].Name }
-func (o *userNodes) Target(i int) target.Target { return o.forPools[i] }
+func (o *userNodes) Target(i int) target.Target { return o.ForPools[i] }
 
 func (o *userNodes) servers() int {
 	n := 0

@@ -118,7 +118,7 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 	case ctx.Err() != nil, wire.IsTimeout(err):
 		return got, whyTimedOut(err, pass.opts.DialTimeout)
 	}
-	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
+	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password), pass.opts)
 }
 
 func (t *censusTransport) ticketFor(ctx context.Context, r Route, addr string, timeout time.Duration) (_ ticket, err error) {

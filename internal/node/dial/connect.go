@@ -115,7 +115,7 @@ func (d *Dialer) dialAndCheck(ctx, limited context.Context, a *Attempt, t *try, 
 		r.close()
 		return Result{Err: ctx.Err()} // the true reason; a closed connection is only its effect
 	case r.Err != nil:
-		return Result{Err: withAdvice(reason.WithoutSecrets(r.Err, opts.Username, opts.Password))}
+		return Result{Err: withAdvice(reason.WithoutSecrets(r.Err, opts.Username, opts.Password), opts)}
 	case r.Forbidden != nil && a.purpose != ForSession:
 		// A session goes on instead, to find out what else is missing.
 		r.close()

@@ -9,7 +9,7 @@ import (
 // fields are the values that Parse needs. INFO has some 200, and a pool's first lock waits for each
 // node's, so they are not put into a map.
 type fields struct {
-	runID, replID2, role                  string
+	runID, replID2, role, readOnly        string
 	version, garnetVersion                string
 	redisMode, serverMode, clusterEnabled string
 	maxMemory, evictionPolicy             string
@@ -48,6 +48,8 @@ func (f *fields) set(name, value string) {
 		f.replID2 = value
 	case "role":
 		f.role = value
+	case "slave_read_only":
+		f.readOnly = value
 	case "redis_version":
 		f.version = value
 	case "garnet_version":

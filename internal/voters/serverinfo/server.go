@@ -20,6 +20,7 @@ type Server struct {
 	NotMaster  bool   // so the node's name may lead to another server by now
 	Demoted    bool   // Fault says that it is not a master
 	Fault      error  // why it must not vote
+	Misuse     Misuse // what is wrong with its node's address, even for best effort
 	Replicated bool   // it has replicas, was one, should have some, or does not say
 	Replicas   Replicas
 	Resyncs    protocol.Resyncs
@@ -46,6 +47,7 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	s.Replicas, s.Resyncs, s.major = parseReplicas(&f), parseResyncs(&f, s.Process), majorVersion(f.version)
 	s.Replicated = s.Replicas.Connected != 0 || s.Replicas.Required || promoted != "" && promoted != NoPromotion
 	mode := cmp.Or(f.redisMode, f.serverMode) // the second is Valkey's
+	s.Misuse = misuseOf(&f, slot)
 
 	switch {
 	case f.isMiniredis():
@@ -65,7 +67,7 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 		s.Demoted = true
 		s.Fault = reason.Text("it is a " + reason.Short(f.role) + ", not a master: give a name that leads to the master, and do not set ReplicaOnly")
 	case !slot.InCluster() && (f.clusterEnabled == "1" || mode == "cluster"):
-		s.Fault = reason.Text("it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient")
+		s.Fault = ClusterServer
 	case !evictionAllowed:
 		s.Fault = mayEvict(f.maxMemory, f.evictionPolicy)
 	}
@@ -114,7 +116,7 @@ const minSlotVersion = 7
 // unfitForSlot returns why a server cannot be a slot's master for us; nil if it can.
 func unfitForSlot(runID string, s Server) error {
 	switch {
-	case strings.Trim(runID, "0") == "", s.Promoted == "":
+	case isProxy(runID, s.Promoted):
 		return reason.Explained{Text: "it is a proxy that may hide failovers, as in serverless clusters: redlock doctor has the details",
 			Detail: "its INFO shows no real run_id or no master_replid2, so it is a proxy that may hide failovers, as in serverless clusters. " + WithoutGuard}
 	case s.major < minSlotVersion:
@@ -122,6 +124,9 @@ func unfitForSlot(runID string, s Server) error {
 	}
 	return nil
 }
+
+// isProxy returns whether INFO lacks what every real server of a cluster shows.
+func isProxy(runID, promoted string) bool { return strings.Trim(runID, "0") == "" || promoted == "" }
 
 // ownServer is what to do about eviction. Simply to set noeviction would stop the writes of a cache
 // that shares the server.
