@@ -67,7 +67,7 @@ type Observer struct {
 	ClockStepped func(Event)
 	UndoPending  func(Event) // a node missed or refused releases, which the pool retries
 	// Warning reports a configuration that promises less than it seems to, a call that waits for an
-	// operator, or new connections that keep failing.
+	// operator, a key in the way that never expires, or new connections that keep failing.
 	Warning func(Event)
 
 	// Deprecated: Use VoteLost. NodeUnsteady gets the same events afterwards, with the name

@@ -65,9 +65,7 @@ func (r *reporter) denied(err error, c *lockCall) {
 	}
 	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,
 		Wait: r.clock.Mono().Sub(c.since), Granted: failed.Granted, Need: failed.Need, Nodes: r.nodes, Err: err})
-	if c.waits {
-		r.warnIfStuck(failed, c)
-	}
+	r.warnIfStuck(failed, c)
 }
 
 const (
@@ -76,13 +74,14 @@ const (
 )
 
 // warnIfStuck warns if a call is waiting for something that neither an Unlock nor the end of a
-// restart delay will fix. The caller itself may never see an error.
+// restart delay will fix. The caller itself may never see an error. A key without expiry also
+// concerns a call that does not wait, because a scheduled job takes ErrHeld for another host's run.
 func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	now := r.clock.Mono()
 	waited := now.Sub(c.since)
 	neverExpires := failed.Holder != nil && failed.Holder.Left < 0
 	noQuorumInSight := failed.verdict == ErrNoQuorum && !failed.isTaken() && failed.RetryAfter == 0 && waited >= stuckAfter
-	stuck := failed.cause == ErrSettings || neverExpires || noQuorumInSight
+	stuck := neverExpires || c.waits && (failed.cause == ErrSettings || noQuorumInSight)
 	if !stuck || failed.ctxErr != nil {
 		return
 	}

@@ -50,7 +50,7 @@ minority keeps nobody out by itself, and expires after LEFT. A lock with --once
 or --min-hold stays listed after its job is done. A semaphore has a line for
 each permit that is held.
 
-To free a lock, use redlock release. Never delete lock:* keys in Redis: two
+To free a lock, use redlock release. Never delete redlock's keys in Redis: two
 processes would work at once, or all locks would stop for the restart delay.
 
 ` + jsonHelp + `
@@ -180,6 +180,9 @@ func (r *listRun) inspect(ctx context.Context, p *redlock.Pool, key string) erro
 	default:
 		for _, line := range describe(h, r.nodes.Len(), r.group.Guard) {
 			r.wrapped(line)
+		}
+		if advice := r.foreignKeyAdvice(h); advice != "" {
+			r.wrapped(advice)
 		}
 		if err == nil && len(h.Holders) == 0 {
 			r.hint(ctx, key)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,8 +42,9 @@ guard, 30s by default. If its process has ended, release each of its keys.
 Without a restart guard, a writer's minimum hold is free within 30s, and any
 other lock when it expires.
 
-Never delete lock:* keys in Redis instead: two processes would work at once, or
-all locks would stop for the restart delay.
+Never delete redlock's keys in Redis instead: two processes would work at once,
+or all locks would stop for the restart delay. For another program's key, which
+has no ID, release changes nothing, and says what to do.
 
 Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too
 few nodes answered, 125 for wrong arguments.`,
@@ -50,7 +52,7 @@ few nodes answered, 125 for wrong arguments.`,
 		Args:    oneKey,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if r.id == "" {
-				return cli.Usagef("which lock? Give --id, as redlock inspect shows it")
+				return r.askForID(args[0])
 			}
 			return r.withPool(func(ctx context.Context, p *redlock.Pool) error { return r.run(ctx, p, args[0]) })
 		},
@@ -59,6 +61,19 @@ few nodes answered, 125 for wrong arguments.`,
 	cmd.Flags().StringVar(&r.id, "id", "", "the lock's ID, so that a later holder's lock is not revoked")
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
 	return cmd
+}
+
+// askForID returns the error for a missing --id. Another program's key has no ID.
+func (r *releaseRun) askForID(key string) error {
+	advice := ""
+	_ = r.withPool(func(ctx context.Context, p *redlock.Pool) error { // the missing flag comes first
+		h, err := p.Inspect(ctx, key)
+		if err == nil {
+			advice = r.foreignKeyAdvice(h)
+		}
+		return err
+	})
+	return cli.Usagef("%s", cmp.Or(advice, "which lock? Give --id, as redlock inspect shows it"))
 }
 
 func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) error {
@@ -83,6 +98,8 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	case len(h.Holders) == 0: // that is said above
 		r.hint(ctx, key)
 		return nil
+	case i < 0 && r.foreignKeyAdvice(h) != "":
+		return cli.Exitf(cli.ExitIncomplete, "nothing was changed, because %s", r.foreignKeyAdvice(h))
 	case i < 0:
 		return cli.Exitf(cli.ExitIncomplete, "no holder has the ID %s: look who has the lock now; nothing was changed", cli.Excerpt(r.id))
 	}

@@ -66,16 +66,23 @@ func holderOf(err error) *redlock.Holder {
 	return nil
 }
 
+// seeInspect ends a message about a key that never expires.
+const seeInspect = "redlock inspect shows the way out"
+
 // warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an
-// operator has ended its hold, or it should have given the lock up by now. Without a hold or
-// --max-hold, any age may be right.
+// operator has ended its hold, its key never expires, or it should have given the lock up by now.
+// Without a hold or --max-hold, any age may be right.
 func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	flag, limit := r.hold()
 	if flag == "" {
 		flag, limit = "--max-hold", r.maxHold
 	}
 	switch {
-	case holder == nil, limit == 0:
+	case holder == nil:
+	case holder.Left < 0:
+		r.log.Notef("warning: the job was skipped, and will be until the key is gone: %s is %v; %s",
+			reason.Quote(holder.Resource), holder, seeInspect)
+	case limit == 0:
 	case holder.Revoked:
 		r.log.Notef("warning: the job was skipped, because the lock of an earlier run is not free yet; run it again once it is: %s is %v",
 			reason.Quote(holder.Resource), holder)

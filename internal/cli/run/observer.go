@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,7 +46,11 @@ func (o *observer) callbacks() redlock.Observer {
 func (o *observer) warning(ev redlock.Event) {
 	isAdvice := errors.As(ev.Err, new(reason.Advice))
 	isRead := o.states != nil || o.log.OnTerminal()
-	if len(ev.Resources) == 0 && (!isAdvice || isRead) {
+	switch {
+	case len(ev.Resources) > 0, isAdvice && !isRead:
+	case ev.Node != "" && !strings.Contains(ev.Err.Error(), ev.Node):
+		o.log.Warn(fmt.Errorf("node %s: %s", ev.Node, cli.Reason(ev.Err)))
+	default:
 		o.log.Warn(ev.Err)
 	}
 }
@@ -58,11 +64,13 @@ func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
 }
 
 // denied says once a minute what the lock is held by, or which nodes fail. If another client holds
-// the lock, it says so only on a terminal.
+// the lock, it says so only on a terminal, or if its key never expires.
 func (o *observer) denied(ev redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
 	o.denial = ev.Err
+	holder := holderOf(ev.Err)
+	isEndless := holder != nil && holder.Left < 0
 	switch {
 	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
 		o.giveUp(ev.Err)
@@ -70,10 +78,14 @@ func (o *observer) denied(ev redlock.Event) {
 		// The wait is over, and its error says the same.
 	case o.states != nil:
 		o.states.denied(ev.Err)
-	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal():
+	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal() && !isEndless:
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
-		o.log.Notef("waiting: %s", cli.Explain(ev.Err))
+		text := cli.Explain(ev.Err)
+		if isEndless {
+			text += "; " + seeInspect
+		}
+		o.log.Notef("waiting: %s", text)
 	}
 }
 

@@ -79,6 +79,9 @@ func (l *stateLog) behind(leader *redlock.Holder) standbyState {
 	if l.permits > 1 {
 		return standbyState{leader: "all " + strconv.Itoa(l.permits) + " permits are taken"}
 	}
+	if leader.Left < 0 {
+		return standbyState{leader: "another program's key never expires, so nobody can lead; " + seeInspect}
+	}
 	if leader.Label == "" {
 		return standbyState{leader: "the leader is another program"}
 	}
