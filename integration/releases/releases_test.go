@@ -17,6 +17,7 @@ var releases = []release{
 	{revision: "ddde204", format: 2},
 	{revision: "e4fc12a", format: 2},
 	{revision: "cbbb6af", format: 2},
+	{revision: "8b89d03", format: 2},
 }
 
 // currentFormat is the stored format of this checkout. Releases with the same one run beside it; an

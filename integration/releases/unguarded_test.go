@@ -79,7 +79,8 @@ func TestBestEffortSharesAKeyspaceWithAReleaseWithoutAGuard(t *testing.T) {
 
 // The releases up to cbbb6af cannot adopt without a guard. They must leave the string alone.
 func TestABestEffortHandoffKeepsAReleaseOut(t *testing.T) {
-	forReleases(t, release.isLatest, func(t *testing.T, old release) {
+	wanted := func(r release) bool { return r.isLatest() || r.revision == "cbbb6af" }
+	forReleases(t, wanted, func(t *testing.T, old release) {
 		k := newKeyspace(t, old, checkout)
 		k.guard = 0
 		program := checkout.program(t, "handoff")
