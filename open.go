@@ -33,8 +33,9 @@ import (
 //	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
 //
 // For TLS, write rediss instead of redis. The schemes valkey and valkeys are synonyms for the two.
-// The parameter votes sets [WithClusterVotes]; the other parameters are go-redis's. Percent-encode
-// passwords. They appear in no error or log.
+// The parameter votes sets [WithClusterVotes]; the other parameters are go-redis's. Those that only
+// tune the client of another language, such as socket_timeout, are ignored, and for any other the
+// error says what to write. Percent-encode passwords. They appear in no error or log.
 func Open(urls []string, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
