@@ -62,7 +62,7 @@ func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.Univ
 	k := keyspace{prefix: prefix, slots: target.Slots(nodes)}
 	for i, n := range nodes {
 		client, plain := clients[min(i, len(clients)-1)].(*redis.Client)
-		if !plain || reason.IsURL(client.Options().Addr) { // messages would show the URL
+		if !plain || n.Options.Addr == reason.InvalidAddr(0) { // its own Addr may have a password
 			client = redis.NewClient(goredis.Connection(n.Options))
 			defer client.Close()
 		}

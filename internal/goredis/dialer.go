@@ -29,9 +29,15 @@ func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) 
 // ReplaceDefaultDialer puts Dialer in the place of go-redis's own, and keeps a user's. A default
 // dialer may have been taken from another client, and then brings that client's TLSConfig.
 func ReplaceDefaultDialer(o *redis.Options) {
-	if d := dialerOf(o); d != nil && d.code == defaultCode() {
-		o.Dialer = Dialer(cmp.Or(o.TLSConfig, d.options.TLSConfig))
+	if HasDefaultDialer(o) {
+		o.Dialer = Dialer(cmp.Or(o.TLSConfig, dialerOf(o).options.TLSConfig))
 	}
+}
+
+// HasDefaultDialer returns whether o has go-redis's own dialer.
+func HasDefaultDialer(o *redis.Options) bool {
+	d := dialerOf(o)
+	return d != nil && d.code == defaultCode()
 }
 
 // closure is the value behind go-redis's default dialer. A client's options do not say who has set

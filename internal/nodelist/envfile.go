@@ -14,26 +14,34 @@ var (
 	ourSetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?REDLOCK_NODES\s*=`)
 
 	// anySetting matches name=value, also after words such as export. Its group is the name.
-	anySetting  = regexp.MustCompile(`^\s*(?:[A-Za-z-]+\s+)*([^\s=?#,]+)\s*=`)
-	yamlSetting = regexp.MustCompile(`^\s*[A-Za-z_][\w.-]*:\s+[^\s#]`)
+	anySetting  = regexp.MustCompile(`^\s*(?:[A-Za-z-]+\s+)*([^\s=?,:][^\s=?,]*)\s*=`)
+	yamlSetting = regexp.MustCompile(`^\s*[A-Za-z_][\w.-]*:\s+\S`)
 
-	// A name with a colon, as .NET has them, looks like the beginning of user:pass=word@host.
+	// equalsInPassword matches user:pass=word@host, but also a name with a colon, as .NET has them,
+	// whose value has an @.
 	equalsInPassword = regexp.MustCompile(`^[^=]*:[^=]*=[^/]*@`)
-	dotNetSetting    = regexp.MustCompile(`^\s*[A-Z][a-z]\w*(:[A-Z][a-z]\w*)+=[^=@]`)
+
+	// notHosts matches a variable that is only named, as Docker allows, a command of a shell, and a
+	// comment of systemd.
+	notHosts = regexp.MustCompile(`^\s*(([A-Z_][A-Z\d_]*|[a-z]+(_[a-z]+)+)\s*$|[a-z]+\s+\S|;)`)
+	comment  = regexp.MustCompile(`(^|\s)#.*`)
 )
 
-// blankOtherSettings empties the lines of an environment file that belong to other settings. An
-// address that belongs to no setting stays, so that no node is dropped in silence.
+// blankOtherSettings empties the lines of an environment file that have no part in our setting. An
+// address that belongs to no other setting stays, and so do hosts that directly follow ours.
 func blankOtherSettings(lines []string) {
 	var current value
 	for i, line := range lines {
-		switch {
+		switch line = comment.ReplaceAllString(line, ""); {
 		case ourSetting.MatchString(line):
-			current = value{isOurs: true}
+			current = value{isOurs: true, isPortless: !hasAddress(line)}
 		case current.isEndedBy(line):
 			current, lines[i] = value{}, ""
-		case !current.isOurs && (current.isOpen() || !hasAddress(line)):
+		case !current.admits(line):
 			lines[i] = ""
+			if !current.isOpen() {
+				continue
+			}
 		}
 		current.add(line)
 	}
@@ -41,19 +49,26 @@ func blankOtherSettings(lines []string) {
 
 // value is what has been read of one setting.
 type value struct {
-	isOurs    bool
-	quotes    int
-	continues bool // its last line ends with a comma or a backslash
+	isOurs     bool
+	isPortless bool // its first line has no node with a port or a scheme
+	quote      rune // the one that is open, or 0
+	continues  bool // its last line ends with a comma or a backslash
 }
 
 func (v *value) add(line string) {
-	if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-		v.quotes += strings.Count(line, `"`) + strings.Count(line, "'")
+	if line = strings.TrimSpace(line); line != "" {
+		for _, c := range line {
+			if c == v.quote {
+				v.quote = 0
+			} else if v.quote == 0 && (c == '"' || c == '\'') {
+				v.quote = c
+			}
+		}
 		v.continues = strings.TrimRight(line, `,\`) != line
 	}
 }
 
-func (v value) isOpen() bool { return v.continues || v.quotes%2 == 1 }
+func (v value) isOpen() bool { return v.continues || v.quote != 0 }
 
 // isEndedBy returns whether a line begins another setting.
 func (v value) isEndedBy(line string) bool {
@@ -64,5 +79,14 @@ func (v value) isEndedBy(line string) bool {
 	case name == nil || target.HasScheme(name[1]):
 		return false
 	}
-	return !equalsInPassword.MatchString(line) || dotNetSetting.MatchString(line)
+	isLogin := equalsInPassword.MatchString(line) && (hasAddress(line) || v.isOurs && (v.isOpen() || v.isPortless))
+	return !isLogin
+}
+
+// admits returns whether a line that begins no setting belongs to the list of nodes.
+func (v value) admits(line string) bool {
+	if v.isOpen() {
+		return v.isOurs
+	}
+	return hasAddress(line) || v.isOurs && (v.isPortless || !notHosts.MatchString(line))
 }

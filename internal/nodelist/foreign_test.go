@@ -63,7 +63,11 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 		"unix:///run/redis.sock?virtual_host=2":                     `virtual_host: .*\?db=`,
 		"sentinel://:hunter2@a:26379/3;sentinel://:hunter2@b:26379": sentinels,
 
+		"redis://a?retry_on_error=ConnectionError,TimeoutError": "retry_on_error: leave it out",
+		"redis://a?dial_timeout=0.5":                            "dial_timeout: .*500ms",
+
 		// ioredis and Sidekiq.
+		"redis://a?name=m":         "name: .*" + sentinels,
 		"/run/redis.sock":          socket,
 		"/run/redis.sock?db=2":     socket,
 		"//a:6379":                 "must start with redis://",
@@ -72,6 +76,7 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 		"redis://a?role=slave":     "role: .*master",
 
 		// Symfony.
+		"rediss://a?redis_cluster=1":                            `rediss\+cluster://`,
 		"redis:?host[a:26379]&host[b:26379]&redis_sentinel=m":   "redis_sentinel: .*" + sentinels,
 		"redis:?host[a]&host[b:1]&auth=hunter2&redis_cluster=1": `redis_cluster: .*redis\+cluster://`,
 		"redis:?host[a:6379]&dbindex=3":                         "host: .*redis://host:port",
@@ -82,7 +87,9 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 
 		// Lettuce.
 		"redis-sentinel://a:26379,b:26379/0?sentinelMasterId=m":  sentinels,
-		"rediss-sentinel://hunter2@a,b/0#m":                      sentinels,
+		"rediss-sentinel://hunter2@a,b/0#m":                      `rediss\+sentinel://`,
+		"rediss+sentinel://a/mymaster/0":                         `rediss\+sentinel://`,
+		"redis-sentinel://hunter2@a,b/0#m":                       sentinels,
 		"redis+sentinel://a/mymaster/0":                          sentinels,
 		"redis+sentinel://a?password=hunter2&sentinelMasterId=m": "sentinelMasterId: .*" + sentinels,
 		"redis-socket://hunter2@/run/redis.sock":                 socket,
@@ -91,6 +98,7 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 		"rediss://a?verifyPeer=NONE":                             "verifyPeer: .*skip_verify=true",
 
 		// StackExchange.Redis.
+		"a,serviceName=m,ssl=true":                            `rediss\+sentinel://`,
 		"a:6380,password=hunter2,ssl=True,abortConnect=False": login + ".*rediss://",
 		"a:6379, b:6379, allowAdmin=true":                     login,
 		"a,serviceName=m,password=hunter2":                    sentinels,

@@ -16,12 +16,14 @@ var misplacements = []string{
 	"REDIS_HOST=127.0.0.1\nREDIS_PASS=PW", "REDIS_AUTH=PW", "h:6379\nexport secret='PW'", "redis.pass = PW",
 	"REDIS_URL=redis://:PW@h:6379", "h:6379,i:6379,AUTH=\"PW\"",
 	"REDLOCK_NODES=h:6379\nREDIS_PASS=PW", "redis.pass=PW\nREDLOCK_NODES=h:6379", "REDLOCK_NODES=h:6379\nmy-pass = PW",
-	"REDLOCK_NODES=h:6379\nRedis:Pass=PW", "REDLOCK_NODES=h:6379\ndeclare -x P=\"PW\"", "REDLOCK_NODES=h:6379\nP: PW",
+	"REDLOCK_NODES=h:6379\nRedis:Pass=PW", "REDLOCK_NODES=h:6379\nS3:key=@PW",
+	"REDLOCK_NODES=h:6379\ndeclare -x P=\"PW\"", "REDLOCK_NODES=h:6379\nP: PW",
 	"REDLOCK_NODES=h:6379\nKEY=\"first\nPW\"", "REDLOCK_NODES=h:6379\nP=\\\nPW", "REDLOCK_NODES=h:6379 P=PW",
 	"host: h\npassword: PW", "redis.pass: PW", "- name: REDIS_PASS\n  value: PW",
 
 	// Command lines.
-	"redis-cli -h h -a PW", "redis-cli -a 'PW' -h h --tls", "valkey-cli --user u --pass PW", "redis-cli -u redis://:PW@h",
+	"redis-cli -h h -a PW", "redis-cli –h h –a PW",
+	"redis-cli -a 'PW' -h h --tls", "valkey-cli --user u --pass PW", "redis-cli -u redis://:PW@h",
 	"redis-cli \\\n -h h \\\n -a PW", "REDISCLI_AUTH=PW redis-cli", `["redis-cli", "-a", "PW"]`,
 
 	// The URLs of other clients, whose passwords are often not encoded.
@@ -115,10 +117,17 @@ func TestWhatIsNoListOfNodesIsRefusedWithTheFormOfAURL(t *testing.T) {
 	}
 }
 
+func TestNodesOnTheLinesAfterOurSettingStay(t *testing.T) {
+	for _, node := range []string{"b", "my_redis_2", "b?db=1", "b:1", "[::1]", ":p=@b", "u:p=@b:1", "redis://b"} {
+		requireSameInLayout(t, []string{"a:1", node, "c:1"}, "REDLOCK_NODES=A # x=1\nB # it's new\nC\nX=1")
+	}
+}
+
 func TestOtherSettingsOfAnEnvironmentFileAreIgnored(t *testing.T) {
 	for _, other := range []string{
 		"search.mode=single", "my-flag = on", "Redis:Url=redis://:p@x:1", "Redis:Main=x:1,password=p@q", "pools[0]=x:1",
 		"declare -x A=\"x:1\"", "readonly A=1", "A: x:1", "A=\"\nx:1\ny:1\n\"", "A=x:1,\\\ny:1", "A=it's", "A=1\nPASSED_ON",
+		"PASSED_ON", "http_proxy", "; it's a comment", "set +a", "export REDLOCK_NODES", "JWT:Secret=a@b", "db:pass=@b",
 		"ARGS=-h x -a p", "# a=b",
 	} {
 		for _, layout := range []string{"REDLOCK_NODES=A,B,C\n%s\n", "%s\nREDLOCK_NODES=A,B,C", "%[1]s\nREDLOCK_NODES='A\nB\nC'\n%[1]s"} {

@@ -1,25 +1,25 @@
 package reason
 
 import (
-	"regexp"
 	"strconv"
+	"strings"
 )
 
-var urlWithSecret = regexp.MustCompile(`://.*[@?]|^:.*@`)
-
-// IsURL returns whether a client has been given a URL, which may have a password, as an address.
-func IsURL(addr string) bool { return urlWithSecret.MatchString(addr) }
+// MayHavePassword returns whether a client's address has a login, a query or a setting, as a URL or
+// a connection string does. No host:port has these characters.
+func MayHavePassword(addr string) bool { return strings.ContainsAny(addr, "@?=") }
 
 // InvalidAddr takes the place of a node's address i, counted from 0, if that must not be shown.
 func InvalidAddr(i int) string { return "invalid-address-" + strconv.Itoa(i+1) }
 
-// WithoutURLs returns a copy of a client's addresses in which InvalidAddr replaces each URL.
-func WithoutURLs(addrs []string) (shown []string) {
+// SafeAddrs returns a copy of a client's addresses in which InvalidAddr replaces each that may have
+// a password.
+func SafeAddrs(addrs []string) (safe []string) {
 	for i, addr := range addrs {
-		if IsURL(addr) {
+		if MayHavePassword(addr) {
 			addr = InvalidAddr(i)
 		}
-		shown = append(shown, addr)
+		safe = append(safe, addr)
 	}
-	return shown
+	return safe
 }

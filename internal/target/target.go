@@ -61,7 +61,7 @@ func ofClient(c goredis.Client) (t Target, err error) {
 	case c.Server.Addr == sentinel.FailoverAddr:
 		t.Options = sentinel.OfClient(c.Server)
 	default:
-		t.Options = withoutURLAsAddr(c.Server)
+		t.Options = withSafeAddr(c.Server)
 	}
 	t.Identity = fmt.Sprintf("%p %p", c.Server, c.Cluster)
 	return t, err

@@ -2,6 +2,7 @@ package target
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -18,8 +19,9 @@ const (
 )
 
 var (
-	// flag matches -a and --pass. No host begins with a hyphen.
-	flag = regexp.MustCompile(`^(-[A-Za-z]|--[a-z][\w-]*)$`)
+	// flag matches -a and --pass, also with the dashes of a word processor. No host
+	// begins with a hyphen.
+	flag = regexp.MustCompile(`^([-–][A-Za-z]|(--|[–—])[a-z][\w-]*)$`)
 
 	// setting matches NAME=value, and host:port,name=value as StackExchange.Redis has it.
 	setting = regexp.MustCompile(`^["'\[]*(\w+://[\w.-]+(:\d+)?[,;&]|([\w.-]+(:\d+)?[,;])*)[^:/?@]*=`)
@@ -29,8 +31,18 @@ var (
 	trailingSetting = regexp.MustCompile(`[?&,;\s]\w+=|password=`)
 
 	sentinelScheme = regexp.MustCompile(`(?i)^["'\[]*((rediss?-)?sentinel://|[^/]*,serviceName=)`)
+	wantsTLS       = regexp.MustCompile(`(?i)rediss-|[?&,]ssl(=true|_)`)
 	socketScheme   = regexp.MustCompile(`(?i)^["'\[]*((redis[+-])?socket://|!/)`)
 )
+
+// keepTLS gives the URLs in some advice the s of TLS, if the user's had TLS. Following the advice
+// would otherwise send the password in clear text.
+func keepTLS(advice string, overTLS bool) string {
+	if !overTLS {
+		return advice
+	}
+	return strings.NewReplacer("redis+", "rediss+", "redis://", "rediss://").Replace(advice)
+}
 
 // CheckForeign returns an error if a word is a part of a command line, a setting, or a URL with
 // another client's scheme. The word may still have several entries, and the quotes of their list.
@@ -39,7 +51,7 @@ func CheckForeign(word string) error {
 	case flag.MatchString(word):
 		return errCommandLine
 	case sentinelScheme.MatchString(word):
-		return reason.Text(sentinelForm)
+		return reason.Text(keepTLS(sentinelForm, wantsTLS.MatchString(word)))
 	case socketScheme.MatchString(word):
 		return reason.Text(socketForm)
 	case setting.MatchString(word) && !loginAndPort.MatchString(word):

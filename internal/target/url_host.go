@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -20,7 +21,7 @@ const (
 	errNoHost = reason.Text("its URL has no host (is a variable unset?)")
 	errHost   = reason.Text("its host has a character that no host name has; give each node as an entry of its own, without quotes")
 	errPort   = reason.Text("its port is not between 1 and 65535")
-	errAddr   = reason.Text("its Addr is a URL: set it to host:port, or get the client's options from redis.ParseURL")
+	errAddr   = reason.Text("its Addr is no host:port: correct it, or get the client's options from redis.ParseURL")
 )
 
 // hostName is wider than DNS allows, for the sake of containers' names and hosts files.
@@ -66,20 +67,27 @@ func (n URL) dropImpossibleAddrs(i int) (warning error) {
 	return warning
 }
 
-// withoutURLAsAddr hides the Addr of a client if that is a URL. The client's dialer still gets the
-// URL, which a dialer of the user may understand.
-func withoutURLAsAddr(client *redis.Options) *redis.Options {
-	if !reason.IsURL(client.Addr) {
-		return client
-	}
+// urlWithPassword matches redis://:password@host.
+var urlWithPassword = regexp.MustCompile(`://[^/]*:[^/]*@`)
+
+// withSafeAddr hides the Addr of a client if that may have a password. To a user's dialer an Addr
+// may mean anything, so there only a URL with a password is hidden, and the dialer still gets it.
+func withSafeAddr(client *redis.Options) *redis.Options {
 	o := *client
 	o.Addr = reason.InvalidAddr(0)
-	o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-		conn, err := client.Dialer(ctx, network, client.Addr)
-		if err != nil {
-			return nil, errAddr // err quotes the URL
+	switch {
+	case client.Network == "tcp" && reason.MayHavePassword(client.Addr) && goredis.HasDefaultDialer(client):
+		o.Dialer = func(context.Context, string, string) (net.Conn, error) { return nil, errAddr }
+	case urlWithPassword.MatchString(client.Addr):
+		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			conn, err := client.Dialer(ctx, network, client.Addr)
+			if err != nil {
+				return nil, errAddr // err may quote the URL
+			}
+			return conn, nil
 		}
-		return conn, nil
+	default:
+		return client
 	}
 	return &o
 }

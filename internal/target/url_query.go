@@ -22,14 +22,14 @@ var tuning = []string{
 	`route_by_latency_tolerance|conn_max_lifetime_reap_interval|dialer_retries|dialer_retry_timeout`,
 	`context_timeout_enabled|disable_identity|identity_suffix`,
 	// redis-py and Celery.
-	`(socket_)?(connect_)?timeout|socket_(keepalive|read_size)|retry_on_(timeout|error)|max_connections|heartbeat`,
+	`(socket_)?(connect_)?timeout|socket_(keepalive|read_size|type)|retry_on_timeout|max_connections|heartbeat`,
 	`health_check_interval|(decode|legacy)_responses|encoding(_errors)?|lib_(name|version)`,
 	// ioredis.
 	`family|(connect|disconnect|command|socket|blocking)Timeout|keepAlive|noDelay|lazyConnect|connectionName`,
 	`maxRetriesPerRequest|maxLoadingRetryTime|enable(AutoPipelining|OfflineQueue|ReadyCheck)|stringNumbers`,
-	`autoResubscribe|autoResendUnfulfilledCommands|disableClientInfo|clientInfoTag`,
+	`autoResubscribe|autoResendUnfulfilledCommands|disableClientInfo|clientInfoTag|offlineQueue`,
 	// Symfony, whose read_timeout may have a fraction that go-redis refuses.
-	`class|lazy|persistent(_id)?|retry_interval|tcp_keepalive|read_timeout`,
+	`class|lazy|persistent(_id)?|retry_interval|tcp_keepalive|cluster_command_timeout|read_timeout`,
 	// Lettuce.
 	`clientName|library(Name|Version)`,
 }
@@ -82,16 +82,20 @@ type cure struct {
 // cures has the parameters that a message may name: any other name may be a piece of a password.
 // The topology comes first, because it decides where the rest belongs.
 var cures = []cure{
-	{names: "redis_sentinel sentinel sentinel_master sentinelMasterId master_name", advice: sentinelForm},
+	{names: "redis_sentinel sentinel sentinel_master sentinelMasterId master_name name", advice: sentinelForm},
 	{names: "redis_cluster cluster addr votes", advice: "for a cluster, write redis+cluster://:password@host:port?addr=host2:port"},
 	{names: "host port path", advice: "write each server as redis://host:port"},
 	{names: "role readOnly failover", advice: "leave it out, because only a master can grant locks"},
 	{names: "password username auth credential_provider sentinelPassword sentinelUsername",
 		advice: "write the login after the //, as :password@ or user:password@"},
 	{names: "database dbindex virtual_host", advice: "name it db, as in ?db=1"},
-	{names: "keyPrefix", advice: "leave it out, and set WithKeyPrefix"},
-	{names: "ssl_cert_reqs ssl_check_hostname verifyPeer ssl[verify_peer] ssl[verify_peer_name] ssl[allow_self_signed]", isTLS: true,
+	{names: "keyPrefix prefix", advice: "leave it out, and set WithKeyPrefix"},
+	{names: "dial_timeout write_timeout pool_timeout", advice: "give it a unit, as in 500ms"},
+	// Its commas would cut a list of nodes.
+	{names: "retry_on_error", advice: "leave it out"},
+	{names: "ssl_cert_reqs verifyPeer ssl[verify_peer] ssl[allow_self_signed]", isTLS: true,
 		advice: "leave it out, and for a private CA " + reason.GiveCA + "; or write skip_verify=true, with which anybody can pose as the server"},
+	{names: "ssl_check_hostname ssl[verify_peer_name]", isTLS: true, advice: "leave it out, and use a host name that the server's certificate has"},
 	{names: "ssl_ca_certs ssl_ca_path ssl_ca_data ssl[cafile] ssl[capath]", isTLS: true, advice: "leave it out, and " + reason.GiveCA},
 	{names: "ssl_certfile ssl_keyfile ssl_password ssl[local_cert] ssl[local_pk]", isTLS: true, advice: "leave it out, and " + reason.GiveCert},
 	{names: "skip_verify", isTLS: true, advice: "it must be true or false"},
@@ -129,7 +133,7 @@ func cureFor(refused []string, overTLS bool) error {
 			if c.isTLS && !overTLS {
 				c.advice = "leave it out, and for TLS begin the URL with rediss://"
 			}
-			return reason.Format("its URL has the parameter %s: %s", name, c.advice)
+			return reason.Format("its URL has the parameter %s: %s", name, keepTLS(c.advice, overTLS))
 		}
 	}
 	return nil

@@ -47,6 +47,7 @@ func checkDiagnosis(t *testing.T, m mistake, e entry, got outcome) {
 	if !e.matches(m.unaffected) {
 		assert.Regexp(ifSlow, m.cause, got.said, e.name)
 	}
+	assert.NotRegexp(t, `(use rediss?://|give --|Put the).*(use rediss?://|give --|Put the)`, got.said, "%s gives advice twice", e.name)
 	for _, other := range mistakes {
 		if other.cause != m.cause {
 			assert.NotRegexp(ifSlow, other.cause, got.said, "%s suspects %s", e.name, other.name)
