@@ -18,7 +18,9 @@ func TestAKeyThatNeverExpiresSilencesNoJob(t *testing.T) {
 	for _, flags := range []string{"--once 20h --max-hold 1h", "--min-hold 1h", "-n", "-n --shared", "-n --permits 1"} {
 		r := clitest.Launch(t, ns, underLock("-E 0 notify "+flags, "exit", "3"))
 		r.RequireExit(cli.ExitOK, "warning: the job was skipped", "without expiry", "redlock inspect")
+		require.NotContains(t, r.Stderr.String(), "waiting")
 	}
+	clitest.Launch(t, ns, clitest.RunTrue("-n notify")).RequireExit(cli.ExitHeld, "redlock inspect")
 	for _, verb := range []string{"run", "lead"} { // they wait for ever
 		log, toLog := toLogFile(t)
 		clitest.Launch(t, ns, shellJob(verb+" notify", "true"), toLog)
@@ -28,12 +30,12 @@ func TestAKeyThatNeverExpiresSilencesNoJob(t *testing.T) {
 
 func TestAnOperatorIsToldWhatToDoAboutAnotherProgramsKey(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
-	for ttl, advice := range map[time.Duration]string{0: `run DEL "lock:notify"`, time.Hour: "wait until the key expires"} {
+	for ttl, advice := range map[time.Duration]string{0: `run DEL "lock:notify" in redis-cli -n 0,`, time.Hour: "wait until the key expires"} {
 		clitest.SetAll(ns, "lock:notify", "x", ttl)
 		out, _ := look(t, ns, nil, cli.ExitOK, "inspect", "notify")
 		require.Contains(t, out, advice)
 		_, errs := look(t, ns, nil, cli.ExitUsage, "release", "notify")
-		require.Contains(t, errs, advice)
+		require.Contains(t, errs, "inspect shows how to delete it")
 		_, errs = look(t, ns, nil, cli.ExitIncomplete, "release", "notify", "--id", "0", "--yes")
 		require.Contains(t, errs, advice)
 		for _, n := range ns.All() {
@@ -41,6 +43,4 @@ func TestAnOperatorIsToldWhatToDoAboutAnotherProgramsKey(t *testing.T) {
 			require.Equal(t, "x", value)
 		}
 	}
-	_, errs := look(t, ns, nil, cli.ExitUsage, "release", "free")
-	require.Contains(t, errs, "Give --id")
 }

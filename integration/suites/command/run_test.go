@@ -25,7 +25,7 @@ func TestExitCodes(t *testing.T) {
 	for _, n := range dead.All() {
 		n.Stop()
 	}
-	clitest.SetAll(ns, "lock:taken", "another", 0)
+	clitest.SetAll(ns, "lock:taken", "another", time.Hour)
 	text := clitest.TempFile(t, "no program")
 	for _, c := range []struct {
 		name string

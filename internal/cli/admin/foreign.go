@@ -23,13 +23,16 @@ func (o *operator) foreignKeyAdvice(h *redlock.Holding) string {
 		var commands []string
 		for node := range o.nodes.Len() {
 			key := o.nodes.Keys(node).Lock(permit.Name(h.Resource, all[i].Permit))
-			commands = append(commands, "DEL "+strconv.Quote(key))
+			command := fmt.Sprintf("DEL %s in redis-cli -n %d", strconv.Quote(key), o.nodes.Targets[node].Options.DB)
+			if !slices.Contains(commands, command) {
+				commands = append(commands, command)
+			}
 		}
-		return fmt.Sprintf("redlock deletes no other program's key: if that program no longer needs it, run %s in redis-cli "+
-			"on each server where the key's TTL is -1", strings.Join(slices.Compact(commands), " or "))
+		return fmt.Sprintf("another program's key cannot be revoked: if that program no longer needs it, run %s, "+
+			"on each server where the key's TTL is -1", strings.Join(commands, " or "))
 	}
 	if slices.ContainsFunc(h.Holders, isForeign) {
-		return "redlock deletes no other program's key: stop that program, or wait until the key expires"
+		return "another program's key cannot be revoked: stop that program, or wait until the key expires"
 	}
 	return ""
 }

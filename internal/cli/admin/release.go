@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +51,8 @@ few nodes answered, 125 for wrong arguments.`,
 		Args:    oneKey,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if r.id == "" {
-				return r.askForID(args[0])
+				return cli.Usagef("which lock? Give --id, as redlock inspect shows it. For another program's key, which has no ID, " +
+					"inspect shows how to delete it: see docs/operations.md#stuck-locks")
 			}
 			return r.withPool(func(ctx context.Context, p *redlock.Pool) error { return r.run(ctx, p, args[0]) })
 		},
@@ -61,19 +61,6 @@ few nodes answered, 125 for wrong arguments.`,
 	cmd.Flags().StringVar(&r.id, "id", "", "the lock's ID, so that a later holder's lock is not revoked")
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
 	return cmd
-}
-
-// askForID returns the error for a missing --id. Another program's key has no ID.
-func (r *releaseRun) askForID(key string) error {
-	advice := ""
-	_ = r.withPool(func(ctx context.Context, p *redlock.Pool) error { // the missing flag comes first
-		h, err := p.Inspect(ctx, key)
-		if err == nil {
-			advice = r.foreignKeyAdvice(h)
-		}
-		return err
-	})
-	return cli.Usagef("%s", cmp.Or(advice, "which lock? Give --id, as redlock inspect shows it"))
 }
 
 func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) error {
@@ -99,7 +86,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 		r.hint(ctx, key)
 		return nil
 	case i < 0 && r.foreignKeyAdvice(h) != "":
-		return cli.Exitf(cli.ExitIncomplete, "nothing was changed, because %s", r.foreignKeyAdvice(h))
+		return cli.Exitf(cli.ExitIncomplete, "%s; nothing was changed", r.foreignKeyAdvice(h))
 	case i < 0:
 		return cli.Exitf(cli.ExitIncomplete, "no holder has the ID %s: look who has the lock now; nothing was changed", cli.Excerpt(r.id))
 	}

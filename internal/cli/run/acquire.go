@@ -46,7 +46,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 		r.warnOfSkip(holderOf(err))
 		return &cli.ExitError{} // no message, or cron would send a mail
 	case errors.Is(err, redlock.ErrHeld):
-		return cli.Exitf(r.heldExit, "not acquired: %s", cli.Explain(err))
+		return cli.Exitf(r.heldExit, "not acquired: %s%s", cli.Explain(err), wayOut(err))
 	case errors.Is(err, redlock.ErrNoQuorum):
 		return cli.Exitf(cli.ExitNoQuorum, "not acquired: %s", cli.Explain(err))
 	}
@@ -69,6 +69,15 @@ func holderOf(err error) *redlock.Holder {
 // seeInspect ends a message about a key that never expires.
 const seeInspect = "redlock inspect shows the way out"
 
+// wayOut returns the end of the message for a failed acquire; "" unless the key in its way never
+// expires.
+func wayOut(err error) string {
+	if holder := holderOf(err); holder != nil && holder.Left < 0 {
+		return "; " + seeInspect
+	}
+	return ""
+}
+
 // warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an
 // operator has ended its hold, its key never expires, or it should have given the lock up by now.
 // Without a hold or --max-hold, any age may be right.
@@ -80,7 +89,7 @@ func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	switch {
 	case holder == nil:
 	case holder.Left < 0:
-		r.log.Notef("warning: the job was skipped, and will be until the key is gone: %s is %v; %s",
+		r.log.Notef("warning: the job was skipped, because a key never expires: %s is %v; %s",
 			reason.Quote(holder.Resource), holder, seeInspect)
 	case limit == 0:
 	case holder.Revoked:

@@ -19,6 +19,7 @@ import (
 type observer struct {
 	log    *cli.Logger // read-only, like the others of this group
 	waits  bool        // the user wants to wait for the lock
+	skips  bool        // but only for the nodes, and not for a holder
 	states *stateLog   // of lead, which reports its wait there; nil for run
 
 	mu          sync.Mutex              // guards the fields below
@@ -69,8 +70,7 @@ func (o *observer) denied(ev redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
 	o.denial = ev.Err
-	holder := holderOf(ev.Err)
-	isEndless := holder != nil && holder.Left < 0
+	isHeld := errors.Is(ev.Err, redlock.ErrHeld)
 	switch {
 	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
 		o.giveUp(ev.Err)
@@ -78,14 +78,10 @@ func (o *observer) denied(ev redlock.Event) {
 		// The wait is over, and its error says the same.
 	case o.states != nil:
 		o.states.denied(ev.Err)
-	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal() && !isEndless:
+	case !o.waits, isHeld && o.skips, isHeld && !o.log.OnTerminal() && wayOut(ev.Err) == "":
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
-		text := cli.Explain(ev.Err)
-		if isEndless {
-			text += "; " + seeInspect
-		}
-		o.log.Notef("waiting: %s", text)
+		o.log.Notef("waiting: %s%s", cli.Explain(ev.Err), wayOut(ev.Err))
 	}
 }
 

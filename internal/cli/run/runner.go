@@ -64,7 +64,8 @@ func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 	for _, w := range nodes.Warnings {
 		r.log.Warn(w)
 	}
-	r.observer = &observer{log: r.log, waits: !r.triesOnce(), states: r.states}
+	_, hold := r.hold()
+	r.observer = &observer{log: r.log, waits: !r.triesOnce(), skips: hold > 0 && !r.waitGiven, states: r.states}
 	pool, err := nodes.OpenRotating(r.log.Warn, slices.Concat(r.opts, r.options(r.observer.callbacks()))...)
 	if err != nil {
 		return nil, err
