@@ -20,10 +20,11 @@ var (
 	// equalsInPassword matches user:pass=word@host, but also a name with a colon, as .NET has them,
 	// whose value has an @.
 	equalsInPassword = regexp.MustCompile(`^[^=]*:[^=]*=[^/]*@`)
+	dotNetSetting    = regexp.MustCompile(`^\s*[A-Z]\w*(:[A-Z]\w*)+=([^=@]|@[^:]*$)`)
 
 	// notHosts matches a variable that is only named, as Docker allows, a command of a shell, and a
 	// comment of systemd.
-	notHosts = regexp.MustCompile(`^\s*(([A-Z_][A-Z\d_]*|[a-z]+(_[a-z]+)+)\s*$|[a-z]+\s+\S|;)`)
+	notHosts = regexp.MustCompile(`^\s*(([A-Z\d_]*[A-Z]{2}|[a-z]+_proxy)\s*$|(export|set|unset|source)\s|;)`)
 	comment  = regexp.MustCompile(`(^|\s)#.*`)
 )
 
@@ -32,7 +33,7 @@ var (
 func blankOtherSettings(lines []string) {
 	var current value
 	for i, line := range lines {
-		switch line = comment.ReplaceAllString(line, ""); {
+		switch line := comment.ReplaceAllString(line, ""); {
 		case ourSetting.MatchString(line):
 			current = value{isOurs: true, isPortless: !hasAddress(line)}
 		case current.isEndedBy(line):
@@ -56,15 +57,19 @@ type value struct {
 }
 
 func (v *value) add(line string) {
-	if line = strings.TrimSpace(line); line != "" {
-		for _, c := range line {
-			if c == v.quote {
-				v.quote = 0
-			} else if v.quote == 0 && (c == '"' || c == '\'') {
-				v.quote = c
-			}
+	code := comment.ReplaceAllString(line, "")
+	for i, c := range line {
+		if v.quote == 0 && i >= len(code) { // within quotes, a # begins no comment
+			break
 		}
-		v.continues = strings.TrimRight(line, `,\`) != line
+		if c == v.quote {
+			v.quote = 0
+		} else if v.quote == 0 && (c == '"' || c == '\'') {
+			v.quote = c
+		}
+	}
+	if code = strings.TrimSpace(code); code != "" {
+		v.continues = strings.TrimRight(code, `,\`) != code
 	}
 }
 
@@ -78,8 +83,11 @@ func (v value) isEndedBy(line string) bool {
 		return !v.isOpen() && !strings.HasSuffix(line, `\`)
 	case name == nil || target.HasScheme(name[1]):
 		return false
+	case !equalsInPassword.MatchString(line), dotNetSetting.MatchString(line):
+		return true
 	}
-	isLogin := equalsInPassword.MatchString(line) && (hasAddress(line) || v.isOurs && (v.isOpen() || v.isPortless))
+	endsAsBase64 := strings.Contains(line, "=@")
+	isLogin := hasAddress(line) || v.isOurs && (v.isOpen() || v.isPortless || endsAsBase64)
 	return !isLogin
 }
 
@@ -88,5 +96,5 @@ func (v value) admits(line string) bool {
 	if v.isOpen() {
 		return v.isOurs
 	}
-	return hasAddress(line) || v.isOurs && (v.isPortless || !notHosts.MatchString(line))
+	return hasAddress(line) || v.isOurs && !notHosts.MatchString(line)
 }

@@ -104,6 +104,12 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 		"a,serviceName=m,password=hunter2":                    sentinels,
 		"!/run/redis.sock":                                    socket,
 
+		// Advice without TLS would have the password sent in clear text.
+		"rediss:?host[a:1]&redis_sentinel=m":   `rediss\+sentinel://`,
+		"rediss+sentinel://a?password=hunter2": `rediss\+sentinel://`,
+		"rediss://:hun/ter2@a:1":               "rediss://user:password@",
+		"redis://a?ssl=true&redis_cluster=1":   `rediss\+cluster://`,
+
 		// Any other name may be a piece of a password.
 		"redis+sentinel://a?master_name=m&password=x&hunter2=y": "parameter 3 .*unknown.*%26",
 		"redis+cluster://a?votes=3&timeout=1&hunter2=y":         "parameter 3 ",

@@ -16,7 +16,7 @@ var misplacements = []string{
 	"REDIS_HOST=127.0.0.1\nREDIS_PASS=PW", "REDIS_AUTH=PW", "h:6379\nexport secret='PW'", "redis.pass = PW",
 	"REDIS_URL=redis://:PW@h:6379", "h:6379,i:6379,AUTH=\"PW\"",
 	"REDLOCK_NODES=h:6379\nREDIS_PASS=PW", "redis.pass=PW\nREDLOCK_NODES=h:6379", "REDLOCK_NODES=h:6379\nmy-pass = PW",
-	"REDLOCK_NODES=h:6379\nRedis:Pass=PW", "REDLOCK_NODES=h:6379\nS3:key=@PW",
+	"REDLOCK_NODES=h:6379\nRedis:Pass=PW", "REDLOCK_NODES=h:6379\nS3:Key=PW",
 	"REDLOCK_NODES=h:6379\ndeclare -x P=\"PW\"", "REDLOCK_NODES=h:6379\nP: PW",
 	"REDLOCK_NODES=h:6379\nKEY=\"first\nPW\"", "REDLOCK_NODES=h:6379\nP=\\\nPW", "REDLOCK_NODES=h:6379 P=PW",
 	"host: h\npassword: PW", "redis.pass: PW", "- name: REDIS_PASS\n  value: PW",
@@ -118,7 +118,7 @@ func TestWhatIsNoListOfNodesIsRefusedWithTheFormOfAURL(t *testing.T) {
 }
 
 func TestNodesOnTheLinesAfterOurSettingStay(t *testing.T) {
-	for _, node := range []string{"b", "my_redis_2", "b?db=1", "b:1", "[::1]", ":p=@b", "u:p=@b:1", "redis://b"} {
+	for _, node := range []string{"b", "redis_b", "REDIS2", "u:p=@b", "b?db=1", "b:1", "[::1]", ":p=@b", "u:p=@b:1", "redis://b"} {
 		requireSameInLayout(t, []string{"a:1", node, "c:1"}, "REDLOCK_NODES=A # x=1\nB # it's new\nC\nX=1")
 	}
 }
@@ -127,7 +127,8 @@ func TestOtherSettingsOfAnEnvironmentFileAreIgnored(t *testing.T) {
 	for _, other := range []string{
 		"search.mode=single", "my-flag = on", "Redis:Url=redis://:p@x:1", "Redis:Main=x:1,password=p@q", "pools[0]=x:1",
 		"declare -x A=\"x:1\"", "readonly A=1", "A: x:1", "A=\"\nx:1\ny:1\n\"", "A=x:1,\\\ny:1", "A=it's", "A=1\nPASSED_ON",
-		"PASSED_ON", "http_proxy", "; it's a comment", "set +a", "export REDLOCK_NODES", "JWT:Secret=a@b", "db:pass=@b",
+		"PASSED_ON", "http_proxy", "; it's a comment", "set +a", "export REDLOCK_NODES", "JWT:Secret=a@b", "db:pass=a@b",
+		"Db:Pass=@b", "ConnectionStrings:Redis=u:p@x:6379", `A="x #y"`,
 		"ARGS=-h x -a p", "# a=b",
 	} {
 		for _, layout := range []string{"REDLOCK_NODES=A,B,C\n%s\n", "%s\nREDLOCK_NODES=A,B,C", "%[1]s\nREDLOCK_NODES='A\nB\nC'\n%[1]s"} {

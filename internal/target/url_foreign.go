@@ -31,17 +31,20 @@ var (
 	trailingSetting = regexp.MustCompile(`[?&,;\s]\w+=|password=`)
 
 	sentinelScheme = regexp.MustCompile(`(?i)^["'\[]*((rediss?-)?sentinel://|[^/]*,serviceName=)`)
-	wantsTLS       = regexp.MustCompile(`(?i)rediss-|[?&,]ssl(=true|_)`)
 	socketScheme   = regexp.MustCompile(`(?i)^["'\[]*((redis[+-])?socket://|!/)`)
 )
 
-// keepTLS gives the URLs in some advice the s of TLS, if the user's had TLS. Following the advice
-// would otherwise send the password in clear text.
-func keepTLS(advice string, overTLS bool) string {
-	if !overTLS {
+// wantsTLS matches an entry with any client's scheme or parameter for TLS. The command has put
+// redis:// before Symfony's rediss:?host[a].
+var wantsTLS = regexp.MustCompile(`(?i)^\W*(redis://)?(rediss|valkeys)(:\D|[+-]\w+:)|[?&,](ssl|tls)(=(1|true)|_)`)
+
+// keepTLS gives the URLs in the advice on an entry the s of TLS, if the entry asks for TLS. Following
+// the advice would otherwise send the password in clear text.
+func keepTLS(advice error, entry string) error {
+	if advice == nil || !wantsTLS.MatchString(entry) || strings.Contains(advice.Error(), "rediss") {
 		return advice
 	}
-	return strings.NewReplacer("redis+", "rediss+", "redis://", "rediss://").Replace(advice)
+	return reason.Text(strings.NewReplacer("redis+", "rediss+", "redis://", "rediss://").Replace(advice.Error()))
 }
 
 // CheckForeign returns an error if a word is a part of a command line, a setting, or a URL with
@@ -51,7 +54,7 @@ func CheckForeign(word string) error {
 	case flag.MatchString(word):
 		return errCommandLine
 	case sentinelScheme.MatchString(word):
-		return reason.Text(keepTLS(sentinelForm, wantsTLS.MatchString(word)))
+		return keepTLS(reason.Text(sentinelForm), word)
 	case socketScheme.MatchString(word):
 		return reason.Text(socketForm)
 	case setting.MatchString(word) && !loginAndPort.MatchString(word):

@@ -64,7 +64,7 @@ func parseSentinel(u *url.URL) (URL, error) {
 	o, err := redis.ParseFailoverURL(u.String())
 	switch {
 	case err != nil && !endsInDatabase(u):
-		return URL{}, reason.Text("its path must be a database number: " + keepTLS(sentinelForm, u.Scheme == "rediss"))
+		return URL{}, reason.Text("its path must be a database number: " + sentinelForm)
 	case err != nil:
 		return URL{}, blameParameter(*u, parses(redis.ParseFailoverURL))
 	case o.MasterName == "":

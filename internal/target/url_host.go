@@ -67,8 +67,8 @@ func (n URL) dropImpossibleAddrs(i int) (warning error) {
 	return warning
 }
 
-// urlWithPassword matches redis://:password@host.
-var urlWithPassword = regexp.MustCompile(`://[^/]*:[^/]*@`)
+// urlWithPassword matches the usual ways to write a server with its password.
+var urlWithPassword = regexp.MustCompile(`://[^/]*:[^/]*@|^(redis|valkey)s?://.*@|^:.*@|password=`)
 
 // withSafeAddr hides the Addr of a client if that may have a password. To a user's dialer an Addr
 // may mean anything, so there only a URL with a password is hidden, and the dialer still gets it.

@@ -62,7 +62,10 @@ func TestAPasswordInAClientsAddressIsNeitherShownNorDialled(t *testing.T) {
 }
 
 func TestAUsersDialerGetsItsAddressWhateverThatIs(t *testing.T) {
-	for addr, name := range map[string]string{"ssh://me@a": "ssh://me@a", "app:m@a:1": "app:m@a:1", "redis://:hunter2@a": "invalid-address-1"} {
+	for addr, name := range map[string]string{
+		"ssh://me@a": "ssh://me@a", "app:m@a:1": "app:m@a:1",
+		"redis://:hunter2@a": "invalid-address-1", "redis://hunter2@a": "invalid-address-1", "a:1,password=hunter2": "invalid-address-1",
+	} {
 		var got string
 		client := redis.NewClient(&redis.Options{Addr: addr, MaintNotificationsConfig: goredis.NoNotifications(),
 			Dialer: func(_ context.Context, _, addr string) (net.Conn, error) { got = addr; return nil, errors.New(addr) }})

@@ -53,7 +53,7 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 	for i, entry := range entries {
 		n, err := parseEntry(entry, len(entries) == 1)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
+			return nil, nil, fmt.Errorf("%s: %w", name(i), keepTLS(err, entry))
 		}
 		identities := n.identities()
 		for _, doubt := range []error{cmp.Or(n.dropImpossibleAddrs(i), n.doubt), CheckLogin(entry)} {

@@ -133,7 +133,7 @@ func cureFor(refused []string, overTLS bool) error {
 			if c.isTLS && !overTLS {
 				c.advice = "leave it out, and for TLS begin the URL with rediss://"
 			}
-			return reason.Format("its URL has the parameter %s: %s", name, keepTLS(c.advice, overTLS))
+			return reason.Format("its URL has the parameter %s: %s", name, c.advice)
 		}
 	}
 	return nil

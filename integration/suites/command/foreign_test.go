@@ -35,7 +35,7 @@ func TestAnOperatorIsToldWhatToDoAboutAnotherProgramsKey(t *testing.T) {
 		out, _ := look(t, ns, nil, cli.ExitOK, "inspect", "notify")
 		require.Contains(t, out, advice)
 		_, errs := look(t, ns, nil, cli.ExitUsage, "release", "notify")
-		require.Contains(t, errs, "inspect shows how to delete it")
+		require.Contains(t, errs, "inspect says what to do")
 		_, errs = look(t, ns, nil, cli.ExitIncomplete, "release", "notify", "--id", "0", "--yes")
 		require.Contains(t, errs, advice)
 		for _, n := range ns.All() {

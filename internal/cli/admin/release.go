@@ -43,7 +43,7 @@ other lock when it expires.
 
 Never delete redlock's keys in Redis instead: two processes would work at once,
 or all locks would stop for the restart delay. For another program's key, which
-has no ID, release changes nothing, and says what to do.
+has no ID, redlock inspect says what to do.
 
 Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too
 few nodes answered, 125 for wrong arguments.`,
@@ -52,7 +52,7 @@ few nodes answered, 125 for wrong arguments.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if r.id == "" {
 				return cli.Usagef("which lock? Give --id, as redlock inspect shows it. For another program's key, which has no ID, " +
-					"inspect shows how to delete it: see docs/operations.md#stuck-locks")
+					"inspect says what to do: see docs/operations.md#stuck-locks")
 			}
 			return r.withPool(func(ctx context.Context, p *redlock.Pool) error { return r.run(ctx, p, args[0]) })
 		},
@@ -83,6 +83,9 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	i := slices.IndexFunc(h.Holders, named)
 	switch {
 	case len(h.Holders) == 0: // that is said above
+		if advice := r.foreignKeyAdvice(h); advice != "" {
+			r.wrapped(advice)
+		}
 		r.hint(ctx, key)
 		return nil
 	case i < 0 && r.foreignKeyAdvice(h) != "":
