@@ -96,5 +96,5 @@ func (v value) admits(line string) bool {
 	if v.isOpen() {
 		return v.isOurs
 	}
-	return hasAddress(line) || v.isOurs && !notHosts.MatchString(line)
+	return hasAddress(line) || v.isOurs && (v.isPortless || !notHosts.MatchString(line))
 }

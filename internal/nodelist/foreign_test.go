@@ -1,6 +1,7 @@
 package nodelist
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -119,5 +120,14 @@ func TestTheRefusalOfAnotherClientsURLSaysWhatToWrite(t *testing.T) {
 			require.Regexp(t, want, fmt.Sprint(err), text)
 			require.NotContains(t, err.Error(), "hunter2", text)
 		})
+	}
+}
+
+func TestAdviceOnAListWithTLSHasTLS(t *testing.T) {
+	_, inSeeds := Split("rediss+cluster://:p@a:6380,b:6380")
+	_, inLogin := SplitFile([]byte("REDLOCK_NODES=rediss://a:6380;:p@b:6380"))
+	_, warnings, _ := target.ParseURLs([]string{"rediss://:p@a:6380;:p@b:6380"})
+	for _, err := range []error{inSeeds, inLogin, errors.Join(warnings...)} {
+		require.ErrorContains(t, err, "with rediss://")
 	}
 }

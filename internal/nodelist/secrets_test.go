@@ -121,6 +121,7 @@ func TestNodesOnTheLinesAfterOurSettingStay(t *testing.T) {
 	for _, node := range []string{"b", "redis_b", "REDIS2", "u:p=@b", "b?db=1", "b:1", "[::1]", ":p=@b", "u:p=@b:1", "redis://b"} {
 		requireSameInLayout(t, []string{"a:1", node, "c:1"}, "REDLOCK_NODES=A # x=1\nB # it's new\nC\nX=1")
 	}
+	requireSameInLayout(t, []string{"ALPHA", "BETA", "GAMMA"}, "REDLOCK_NODES=A\nB\nC")
 }
 
 func TestOtherSettingsOfAnEnvironmentFileAreIgnored(t *testing.T) {

@@ -75,7 +75,7 @@ func split(text string, inFile bool) (all []Entry, err error) {
 	separators := 0
 	for i, line := range lines {
 		refuse := func(err error) ([]Entry, error) {
-			if inFile {
+			if err = target.KeepTLS(err, line); inFile {
 				err = reason.Format("line %d: %v", i+1, err)
 			}
 			return nil, err

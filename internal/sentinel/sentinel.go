@@ -33,7 +33,7 @@ func Options(o *redis.FailoverOptions) *redis.Options {
 func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password string)) *redis.Options {
 	g := group{*o}
 	g.SentinelAddrs = nil
-	for _, addr := range reason.SafeAddrs(o.SentinelAddrs) {
+	for _, addr := range reason.SafeAddrs(o.SentinelAddrs, o.Dialer != nil) {
 		if !slices.Contains(g.SentinelAddrs, addr) { // one Sentinel must not vote twice
 			g.SentinelAddrs = append(g.SentinelAddrs, addr)
 		}

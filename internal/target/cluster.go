@@ -32,7 +32,7 @@ func ofCluster(o *redis.ClusterOptions) (Target, error) {
 	if len(o.Addrs) == 0 {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
 	}
-	seeds := reason.SafeAddrs(o.Addrs)
+	seeds := reason.SafeAddrs(o.Addrs, o.Dialer != nil)
 	shared := sharedOptions(o, seeds[0])
 	t := Target{Route: dial.Route{Options: withDefaults(&shared)}}
 	t.Cluster = &cluster.Description{Seeds: seeds, Options: each.get, DialTimeout: t.Options.DialTimeout}

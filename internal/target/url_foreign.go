@@ -34,13 +34,13 @@ var (
 	socketScheme   = regexp.MustCompile(`(?i)^["'\[]*((redis[+-])?socket://|!/)`)
 )
 
-// wantsTLS matches an entry with any client's scheme or parameter for TLS. The command has put
+// wantsTLS matches a text with any client's scheme or parameter for TLS. The command has put
 // redis:// before Symfony's rediss:?host[a].
-var wantsTLS = regexp.MustCompile(`(?i)^\W*(redis://)?(rediss|valkeys)(:\D|[+-]\w+:)|[?&,](ssl|tls)(=(1|true)|_)`)
+var wantsTLS = regexp.MustCompile(`(?i)(^|[^\w.@/-]|redis://)(rediss|valkeys)(:\D|[+-]\w+:)|[?&,](ssl|tls)(=(1|true)|_)`)
 
-// keepTLS gives the URLs in the advice on an entry the s of TLS, if the entry asks for TLS. Following
-// the advice would otherwise send the password in clear text.
-func keepTLS(advice error, entry string) error {
+// KeepTLS gives the URLs in the advice on an entry or a line the s of TLS, if that asks for TLS.
+// Following the advice would otherwise send the password in clear text.
+func KeepTLS(advice error, entry string) error {
 	if advice == nil || !wantsTLS.MatchString(entry) || strings.Contains(advice.Error(), "rediss") {
 		return advice
 	}
@@ -54,7 +54,7 @@ func CheckForeign(word string) error {
 	case flag.MatchString(word):
 		return errCommandLine
 	case sentinelScheme.MatchString(word):
-		return keepTLS(reason.Text(sentinelForm), word)
+		return KeepTLS(reason.Text(sentinelForm), word)
 	case socketScheme.MatchString(word):
 		return reason.Text(socketForm)
 	case setting.MatchString(word) && !loginAndPort.MatchString(word):

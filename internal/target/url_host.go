@@ -67,27 +67,24 @@ func (n URL) dropImpossibleAddrs(i int) (warning error) {
 	return warning
 }
 
-// urlWithPassword matches the usual ways to write a server with its password.
-var urlWithPassword = regexp.MustCompile(`://[^/]*:[^/]*@|^(redis|valkey)s?://.*@|^:.*@|password=`)
-
-// withSafeAddr hides the Addr of a client if that may have a password. To a user's dialer an Addr
-// may mean anything, so there only a URL with a password is hidden, and the dialer still gets it.
+// withSafeAddr hides the Addr of a client if that may have a password. Only a user's dialer still
+// gets it.
 func withSafeAddr(client *redis.Options) *redis.Options {
+	hasUsersDialer := !goredis.HasDefaultDialer(client)
+	if client.Network == "unix" || !reason.MayHavePassword(client.Addr, hasUsersDialer) {
+		return client
+	}
 	o := *client
 	o.Addr = reason.InvalidAddr(0)
-	switch {
-	case client.Network == "tcp" && reason.MayHavePassword(client.Addr) && goredis.HasDefaultDialer(client):
-		o.Dialer = func(context.Context, string, string) (net.Conn, error) { return nil, errAddr }
-	case urlWithPassword.MatchString(client.Addr):
-		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			conn, err := client.Dialer(ctx, network, client.Addr)
-			if err != nil {
-				return nil, errAddr // err may quote the URL
-			}
-			return conn, nil
+	o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		if !hasUsersDialer {
+			return nil, errAddr
 		}
-	default:
-		return client
+		conn, err := client.Dialer(ctx, network, client.Addr)
+		if err != nil && strings.ContainsAny(err.Error(), "@=") { // it quotes the address
+			err = errAddr
+		}
+		return conn, err
 	}
 	return &o
 }

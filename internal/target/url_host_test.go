@@ -78,3 +78,16 @@ func TestAUsersDialerGetsItsAddressWhateverThatIs(t *testing.T) {
 		require.NotContains(t, err.Error(), "hunter2")
 	}
 }
+
+func TestAUsersDialerKeepsItsErrorsAndItsSeeds(t *testing.T) {
+	dial := func(_ context.Context, _, addr string) (net.Conn, error) { return nil, net.ErrClosed }
+	server := redis.NewClient(&redis.Options{Addr: "redis://:hunter2@a", Dialer: dial, MaintNotificationsConfig: goredis.NoNotifications()})
+	defer server.Close()
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"me@bastion:1"}, Dialer: dial})
+	defer cluster.Close()
+	nodes, err := FromClients([]redis.UniversalClient{server, cluster}, "lock:", 0)
+	require.NoError(t, err)
+	_, err = nodes[0].Options.Dialer(t.Context(), "tcp", nodes[0].Options.Addr)
+	require.ErrorIs(t, err, net.ErrClosed)
+	require.Equal(t, []string{"me@bastion:1"}, nodes[1].Cluster.Seeds)
+}

@@ -53,12 +53,12 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 	for i, entry := range entries {
 		n, err := parseEntry(entry, len(entries) == 1)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", name(i), keepTLS(err, entry))
+			return nil, nil, fmt.Errorf("%s: %w", name(i), KeepTLS(err, entry))
 		}
 		identities := n.identities()
 		for _, doubt := range []error{cmp.Or(n.dropImpossibleAddrs(i), n.doubt), CheckLogin(entry)} {
 			if doubt != nil {
-				warnings = append(warnings, fmt.Errorf("%s: %w", name(i), doubt))
+				warnings = append(warnings, fmt.Errorf("%s: %w", name(i), KeepTLS(doubt, entry)))
 			}
 		}
 		for _, id := range identities {
