@@ -34,3 +34,13 @@ func TestFromHidesThePreparationUnlessACheckFailed(t *testing.T) {
 		require.Equal(t, err != nil, strings.Contains(out.String(), "n has no vote"), "with the error %v", err)
 	}
 }
+
+func TestANodeEndsInItsLastState(t *testing.T) {
+	for text, class := range map[string]string{"vote lost": "novote", "lost": "away"} {
+		page := pageOf(t, historyOf(
+			redlocktest.Record{At: time.Second, Kind: redlocktest.NodeEvent, Client: "A", Node: "n", Text: text},
+			redlocktest.Record{At: time.Minute, Kind: redlocktest.ClientEnded, Client: "A"}), Options{})
+		bar := classed(elements(t, picturesOf(page)[0]), class)[0]
+		require.InDelta(t, labels+plot, bar.num(t, "x")+bar.num(t, "width"), 1, text)
+	}
+}

@@ -200,7 +200,8 @@ func (p *picture) node(n *nodeStory, y float64) {
 	p.label(y+14, nodeRow-14, p.name(n.name), n.name)
 	p.bands(n.bands, y, 14, p.name(n.name))
 	cols, now, since := newColumns(p), up, p.story.from
-	for _, c := range append(slices.Clip(n.states), change{p.story.to, up}) {
+	// The last state also fills the space after the last record.
+	for _, c := range append(slices.Clip(n.states), change{max(p.story.to, p.to), up}) {
 		cols.mark(since, c.at, int(now))
 		now, since = c.state, c.at
 	}

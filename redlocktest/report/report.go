@@ -279,7 +279,7 @@ func factsOf(s redlocktest.Summary) []Fact {
 	}
 	add(s.Faults > 0, "kinds of faults", kinds(s.FaultsBy))
 	add(s.Lost > 0, "longest time from a deadline to the report of the loss, without pauses of the process", span(s.MaxLateness))
-	add(s.Acquired > 0, "longest wait for a lock", span(s.LongestWait))
+	add(s.Acquired > 0, "longest wait of the clients above for a lock that they got", span(s.LongestWait))
 	add(s.Acquired > 0, "longest hold", span(s.LongestHold))
 	add(s.Wrote+s.Refused+s.Unknown > 0, "writes to the store", fmt.Sprintf("%d accepted, %d refused, %d unknown", s.Wrote, s.Refused, s.Unknown))
 	add(s.MaxDelay > 0, "worst delay of this machine's timers", span(s.MaxDelay))
