@@ -53,7 +53,8 @@ import (
 const (
 	reasonSlotMoved   = reason.Text("its slot has moved to another master, which has no vote for the restart delay, if there is one")
 	reasonMigrating   = reason.Text("its slot is migrating: no vote until that ends, and for the restart delay after it. When you reshard, leave the votes' slots in place")
-	reasonClusterDown = reason.Text("the cluster is down, or this master is cut off: bring the missing master back, or promote its replica")
+	reasonClusterDown = reason.Text("the cluster is down, or this master is cut off: bring the missing master back, or promote its replica. " +
+		"With cluster-require-full-coverage yes, one shard without a master stops all")
 	reasonFirstSlot   = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
 
