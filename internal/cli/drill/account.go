@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +12,8 @@ import (
 )
 
 // account says what has failed in a scenario, and what that did to the user's services. It comes
-// from records and measurements, whereas a scenario's name and text only say what was planned.
+// from what the servers and the clients have shown, whereas a scenario's name and text only say
+// what was planned.
 type account struct {
 	Faults   []playedFault `json:"faults,omitempty"`
 	Services *impact       `json:"services,omitempty"` // nil on embedded nodes
@@ -26,6 +28,15 @@ type playedFault struct {
 	// Unconfirmed says that the user's command has failed or was interrupted, so the node may not
 	// have had the fault.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	Unplanned   bool `json:"unplanned,omitempty"` // the drill ran no command for these nodes
+	*masters         // of a failover of one of the user's nodes
+}
+
+// masters are the servers of a failover, by their addresses.
+type masters struct {
+	Old     string     `json:"old_master"`
+	New     string     `json:"new_master"`
+	OldFate masterFate `json:"old_master_state"` // at the end of the scenario
 }
 
 // faultScope says whom a fault reaches. --json writes these values.
@@ -36,14 +47,18 @@ const (
 	drillScope  faultScope = "drill"  // only the drill's own processes, connections or keys
 )
 
-// impact is what a scenario has done to the services. Its times are nil unless they were measured.
+// impact is what a scenario has done to the drill's stand-in for the services. Its times are nil
+// unless they were measured.
 type impact struct {
 	Locking     locking  `json:"locking"`
+	Refusal     string   `json:"refusal,omitempty"`              // why the nodes refused a quorum, if they did
 	LongestWait *seconds `json:"longest_wait_seconds,omitempty"` // for a quorum
 	Recovery    *seconds `json:"recovery_seconds,omitempty"`     // until all nodes voted again
+
+	hasStandIn bool // without one, nothing is measured
 }
 
-// locking says whether the services could take new locks. --json writes these values.
+// locking says whether the stand-in could take new locks. --json writes these values.
 type locking string
 
 const (
@@ -68,16 +83,25 @@ func (s *scenarioRun) account(h *redlocktest.History, addresses []string) accoun
 	if h != nil {
 		records = h.Records()
 	}
+	s.lookAtServers()
+	o, real := s.nodes.(*userNodes)
 	var attempted []playedFault
 	for i := len(records) - 1; s.unconfirmed && i >= 0; i-- { // no fault follows an unconfirmed one
-		if records[i].Kind == redlocktest.Fault {
-			records, attempted = records[:i], faultsIn(records[i:i+1], addresses)
-			attempted[0].Unconfirmed = true
-			break
+		if records[i].Kind != redlocktest.Fault {
+			continue
 		}
+		if !real || !o.log.confirms(slices.Index(addresses, records[i].Node)) {
+			attempted = faultsIn(records[i:i+1], addresses)
+			attempted[0].Unconfirmed = true
+			records = slices.Concat(records[:i], records[i+1:])
+		}
+		break
 	}
-	confirmed := faultsIn(records, addresses)
-	return account{append(confirmed, attempted...), s.impactOnServices(confirmed)}
+	faults := append(faultsIn(records, addresses), attempted...)
+	if real {
+		faults = addUnreachable(o.addChanges(context.WithoutCancel(s.ctx), faults), records, addresses)
+	}
+	return account{faults, s.impactOnServices(faults)}
 }
 
 // faultsIn returns the faults of a history on the nodes with these addresses, in the order in which
@@ -117,7 +141,7 @@ func scopeOf(kind string) faultScope {
 }
 
 func reachServers(faults []playedFault) bool {
-	return slices.ContainsFunc(faults, func(f playedFault) bool { return f.Scope == serverScope })
+	return slices.ContainsFunc(faults, func(f playedFault) bool { return f.Scope == serverScope && !f.Unconfirmed })
 }
 
 // findings returns the account for people.
@@ -131,6 +155,12 @@ func (a account) findings() []report.Fact {
 		if f.Unconfirmed {
 			text += ", attempted but not confirmed"
 		}
+		if f.Unplanned {
+			text += ", NOT PLANNED"
+		}
+		if f.masters != nil {
+			text += ", " + f.masters.describe()
+		}
 		texts = append(texts, text)
 	}
 	if texts == nil {
@@ -140,8 +170,12 @@ func (a account) findings() []report.Fact {
 	if a.Services == nil {
 		return facts
 	}
-	return append(facts, report.Fact{Name: "services could lock", Value: a.Services.lockingText()},
-		report.Fact{Name: "services recovered", Value: a.Services.recoveryText()})
+	who := "services"
+	if a.Services.hasStandIn {
+		who = "stand-in"
+	}
+	return append(facts, report.Fact{Name: who + " could lock", Value: a.Services.lockingText()},
+		report.Fact{Name: who + " recovered", Value: a.Services.recoveryText()})
 }
 
 func (f playedFault) String() string {
@@ -151,10 +185,20 @@ func (f playedFault) String() string {
 		return f.Kind + ": a client of the drill"
 	case len(f.Nodes) == 1:
 		return f.Kind + ": node " + numbers
+	case f.AtOnce == 0: // not known
+		return f.Kind + ": nodes " + numbers
 	case f.AtOnce < len(f.Nodes):
 		return fmt.Sprintf("%s: nodes %s (%d at a time)", f.Kind, numbers, f.AtOnce)
 	}
 	return f.Kind + ": nodes " + numbers + " together"
+}
+
+func (m *masters) describe() string {
+	if m.OldFate == masterHidden {
+		return "to another process at the same address " + m.New
+	}
+	fate := map[masterFate]string{masterRunning: "kept its process", masterRestarted: "has restarted", masterSilent: "does not answer"}
+	return fmt.Sprintf("from %s, which %s, to %s", m.Old, fate[m.OldFate], m.New)
 }
 
 func (i *impact) lockingText() string {
@@ -169,12 +213,17 @@ func (i *impact) lockingText() string {
 	return "not measured"
 }
 
-// stallText says how long the services have stalled. That may go on after an unfinished drill.
+// stallText says how long the stand-in has stalled, and why. That may go on after an unfinished
+// drill.
 func (i *impact) stallText() string {
+	text := i.LongestWait.String()
 	if i.Recovery == nil {
-		return "at least " + i.LongestWait.String()
+		text = "at least " + text
 	}
-	return i.LongestWait.String()
+	if i.Refusal != "" {
+		text += ", because the nodes refused: " + i.Refusal
+	}
+	return text
 }
 
 func (i *impact) recoveryText() string {
@@ -182,7 +231,7 @@ func (i *impact) recoveryText() string {
 	case i.Locking == lockingUntouched:
 		return "no need"
 	case i.Recovery != nil:
-		return fmt.Sprintf("all nodes voted for them again after %v", *i.Recovery)
+		return fmt.Sprintf("all nodes voted for it again after %v", *i.Recovery)
 	case i.LongestWait != nil:
 		return "NOT before the drill ended"
 	}

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -54,6 +55,18 @@ func TestAFailedCommandLeavesEarlierFaultsConfirmed(t *testing.T) {
 	require.Equal(t, "stopped: node 2; stopped: node 3, attempted but not confirmed", s.account(h, []string{"a", "b", "c"}).findings()[0].Value)
 }
 
+func TestOnlyALongSilenceOfANodeWithoutAFaultIsNews(t *testing.T) {
+	event := func(at time.Duration, node, text string) redlocktest.Record {
+		return redlocktest.Record{At: at, Kind: redlocktest.NodeEvent, Client: "A", Node: node, Text: text}
+	}
+	planned := playedFault{Kind: nodeStopped, Nodes: []int{3}}
+	faults := addUnreachable([]playedFault{planned}, []redlocktest.Record{
+		event(0, "a", "lost"), event(0, "b", "lost"), event(0, "c", "lost"),
+		event(time.Second, "a", "back"), event(time.Minute, "b", "back"), event(time.Minute, "c", "back"),
+	}, []string{"a", "b", "c"})
+	require.Equal(t, []playedFault{planned, {Kind: unreachable, Scope: serverScope, Nodes: []int{2}, Unplanned: true}}, faults)
+}
+
 // votingPool has three nodes, of which some may lack their vote.
 type votingPool struct{ lacking atomic.Int32 }
 
@@ -66,6 +79,52 @@ func (p *votingPool) Ready(ctx context.Context) error {
 
 func (p *votingPool) Stats() redlock.Stats {
 	return redlock.Stats{Nodes: []redlock.NodeStats{{Votes: p.lacking.Load() == 0}}}
+}
+
+// hesitantPool has three nodes, which are all in one state. It is ready while they vote.
+type hesitantPool struct {
+	state atomic.Pointer[redlock.NodeStats]
+}
+
+func (p *hesitantPool) Ready(ctx context.Context) error {
+	for !p.state.Load().Votes && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return ctx.Err()
+}
+
+func (p *hesitantPool) Stats() redlock.Stats {
+	return redlock.Stats{Nodes: slices.Repeat([]redlock.NodeStats{*p.state.Load()}, 3)}
+}
+
+func TestTheWatchTellsRefusalsFromASlowMachine(t *testing.T) {
+	voting := redlock.NodeStats{Connected: true, Votes: true}
+	refusing := redlock.NodeStats{Connected: true, NoVote: "the cluster is down"}
+	silent := redlock.NodeStats{Connected: true, Down: "no answer within 250ms"}
+	for name, c := range map[string]struct {
+		states  []redlock.NodeStats // each for a second
+		locking locking
+		refusal string
+	}{
+		"refusals":   {states: []redlock.NodeStats{voting, refusing, voting}, locking: lockingStalled, refusal: refusing.NoVote},
+		"silence":    {states: []redlock.NodeStats{voting, silent, voting}, locking: lockingContinued},
+		"a new pool": {states: []redlock.NodeStats{refusing, voting}, locking: lockingContinued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool := &hesitantPool{}
+				pool.state.Store(&c.states[0])
+				w := startWatch(t.Context(), pool, 1)
+				for _, state := range c.states {
+					pool.state.Store(&state)
+					time.Sleep(time.Second)
+				}
+				got := w.stop(true)
+				require.Equal(t, c.locking, got.Locking)
+				require.Equal(t, c.refusal, got.Refusal)
+			})
+		})
+	}
 }
 
 func TestTheWatchMeasuresTheOutageAndTheRecovery(t *testing.T) {
@@ -84,7 +143,7 @@ func TestTheWatchMeasuresTheOutageAndTheRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				pool := &votingPool{}
-				w := startWatch(t.Context(), pool)
+				w := startWatch(t.Context(), pool, 1)
 				time.Sleep(time.Second)
 				pool.lacking.Store(c.nodes)
 				time.Sleep(down)

@@ -154,6 +154,9 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 
 // acquire takes the lock for c.
 func (s *scenarioRun) acquire(c *client) (*redlocktest.RecordedLock, error) {
+	if s.ctx.Err() != nil {
+		return nil, errEnded
+	}
 	began := time.Now()
 	s.step(c.name+" locks", "%s", s.resource)
 	lock, err := s.waitForLock(c, "the lock", s.patience())

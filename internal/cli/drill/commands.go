@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -25,8 +24,9 @@ type nodeCommands struct {
 }
 
 var (
-	placeholder     = regexp.MustCompile(`\{(node|host|port|addr)\}`)
-	addrPlaceholder = regexp.MustCompile(`\{(host|port|addr)\}`)
+	placeholder        = regexp.MustCompile(`\{(node|addr|(replica-)?(host|port))\}`)
+	addrPlaceholder    = regexp.MustCompile(`\{(addr|(replica-)?(host|port))\}`)
+	replicaPlaceholder = regexp.MustCompile(`\{replica-(host|port)\}`)
 	// shellSafe matches what is the same in a shell without quotes.
 	shellSafe = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`)
 )
@@ -43,12 +43,15 @@ func (c nodeCommands) check(o *userNodes) error {
 		if text == "" {
 			continue
 		}
+		if flag != "--failover-cmd" && replicaPlaceholder.MatchString(text) {
+			return cli.Usagef("%s: {replica-host} and {replica-port} are for --failover-cmd: use {host} and {port}", flag)
+		}
 		if !placeholder.MatchString(text) && o.Len() > 1 {
 			return cli.Usagef("%s does not say which node: use {node} (its number in the list, from 1), "+
 				"{host}, {port} or {addr} (host:port, or the path of a socket)", flag)
 		}
 		if flag == "--failover-cmd" && o.Target(o.Len()-1).Slot.InCluster() && !addrPlaceholder.MatchString(text) {
-			return cli.Usagef("%s does not say which shard: use {host}, {port} or {addr}, which are those of the master of the drill's slot", flag)
+			return cli.Usagef("%s does not say which shard: use {host} and {port} for its master, or {replica-host} and {replica-port}", flag)
 		}
 		for i := range o.Len() {
 			if o.follows(i) {
@@ -71,28 +74,42 @@ func hasShell() bool {
 	return err == nil
 }
 
-// expand replaces {node}, {host}, {port} and {addr}.
-func expand(text string, i int, addr string) string {
-	host, port, _ := net.SplitHostPort(addr) // both empty for a unix socket
-	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", addr).Replace(text)
-}
-
-// run runs a command for node i. If it fails, the error has its output, without the passwords of
-// the nodes' URLs. If the drill is interrupted, run still waits for the command.
-func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
-	defer cancel()
+// expand replaces the placeholders in a command for node i.
+func expand(ctx context.Context, text string, o *userNodes, i int) (string, error) {
 	addr, err := o.serverAddr(ctx, i)
 	if err != nil {
-		return err
+		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "sh", "-c", expand(text, i, addr))
+	var replica string
+	if replicaPlaceholder.MatchString(text) {
+		master := o.NewClient(i)
+		defer master.Close()
+		if replica, err = findReplica(ctx, master); err != nil {
+			return "", fmt.Errorf("cannot find a replica of node %d: %s", i+1, o.Redact(err.Error()))
+		}
+	}
+	host, port, _ := net.SplitHostPort(addr) // both empty for a unix socket
+	replicaHost, replicaPort, _ := net.SplitHostPort(replica)
+	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", addr,
+		"{replica-host}", replicaHost, "{replica-port}", replicaPort).Replace(text), nil
+}
+
+// run runs a command for node i, and returns its output without passwords. If it fails, the error
+// has that output. If the drill is interrupted, run still waits for the command.
+func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) (output string, _ error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
+	defer cancel()
+	text, err := expand(ctx, text, o, i)
+	if err != nil {
+		return "", err
+	}
+	cmd := exec.CommandContext(ctx, "sh", "-c", text)
 
 	// Write the output to a file. A server that the command has started may never close a pipe, and
 	// Run would wait for that.
 	out, err := os.CreateTemp("", "redlock-drill")
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer func() {
 		_ = out.Close()
@@ -101,27 +118,11 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	cmd.Stdout, cmd.Stderr = out, out
 	setOwnGroup(cmd) // Ctrl-C must not end it: the drill may need it to start the nodes again
 	err = cmd.Run()
-	if err == nil {
-		return nil
+	if output = summarizeOutput(text, out, o.Redact); err == nil {
+		return output, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("not done after %v (see --cmd-timeout)", c.timeout)
 	}
-	said := strings.Join(strings.FieldsFunc(o.Redact(lastOutput(out)), func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
-	if said == "" {
-		said = "no output"
-	}
-	return fmt.Errorf("%s for node %d: %w: %s", flag, i+1, err, said)
-}
-
-// lastOutput returns the end of a command's output.
-func lastOutput(f *os.File) string {
-	const most = 2000
-	size, err := f.Seek(0, io.SeekEnd)
-	if err != nil {
-		return ""
-	}
-	text := make([]byte, min(size, most))
-	n, _ := f.ReadAt(text, max(0, size-most))
-	return strings.TrimSpace(strings.ToValidUTF8(string(text[:n]), "?"))
+	return "", fmt.Errorf("%s for node %d: %w: %s", flag, i+1, err, output)
 }

@@ -7,7 +7,8 @@
 //
 // On the user's nodes, a drill looks after the services that share the servers: services.go says
 // how, and pace.go when. watch.go measures what the faults do to them. account.go says what has
-// happened in a scenario, and evidence.go has what stands beside the verdict.
+// happened in a scenario, also by what servers and clients have shown (observed.go), and
+// evidence.go has what stands beside the verdict.
 package drill
 
 import (
@@ -93,9 +94,11 @@ An ACL must allow its keys: ~lock:drill:*, or ~{*}lock:drill:* in a cluster.
 It first checks your services' --prefix as redlock doctor does, and shows the
 warnings with its verdict. In a cluster, it uses their slots. If those services
 have a restart guard and exactly these nodes, it does what redlock ready does
-whenever it stops or fails over a server, and reports whether they could lock
-and when they recovered. Without their votes it stops nothing more, and is not
-finished. Otherwise it writes nothing under that prefix, and relies on --settle.
+whenever it stops or fails over a server. Without their votes it stops nothing
+more, and is not finished. A client of the drill stands in for them, and reports
+whether it could lock and when it recovered. Beside other services, the drill
+writes nothing under that prefix, and pauses between two faults: for their
+stored restart delay, and at least for --settle.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,
@@ -126,13 +129,14 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	f.BoolVar(&o.list, "list", false, "list the scenarios")
 	f.StringVar(&o.commands.stop, "stop-cmd", "", "`COMMAND` for sh that stops one of your nodes; {node} (its number), {host}, {port} and {addr} are replaced")
 	f.StringVar(&o.commands.start, "start-cmd", "", "`COMMAND` that starts it again")
-	f.StringVar(&o.commands.failover, "failover-cmd", "", "`COMMAND` that promotes a replica of one of your nodes, for the scenario failover")
+	f.StringVar(&o.commands.failover, "failover-cmd", "", "`COMMAND` that promotes a replica of one of your nodes, for the scenario failover; "+
+		"{replica-host} and {replica-port} are replaced, too")
 	f.DurationVar(&o.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, for the scenario failover")
 	f.DurationVar(&o.commands.timeout, "cmd-timeout", time.Minute, "how long each of these commands may take")
 	f.BoolVar(&o.pace.allowOutage, "allow-outage", false, "allow scenarios that stop a majority of your nodes, whose locks are all lost, "+
-		"and go on without your services' votes")
+		"or more nodes than your services can spare; go on without their votes, and after an unplanned restart")
 	f.DurationVar(&o.pace.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "least pause after a restart or failover of one of your nodes, "+
-		"before the next: the longest restart delay (restart guard plus failover time) of your services")
+		"before the next: the longest restart delay (restart guard plus failover time) of services with other key prefixes")
 	f.StringVar(&o.report, "report", "", "write a web page with a picture of what happened to `FILE`")
 	f.StringVar(&o.history, "history", "", "write everything that happened to `FILE`, one JSON object on each line")
 	f.StringVar(&o.json, "json", "", "write the results to `FILE`")

@@ -43,6 +43,8 @@ type servicesJSON struct {
 	Prefix string       `json:"prefix"`
 	Kind   servicesKind `json:"kind"`
 	Text   string       `json:"text"`
+	// StandIn says who measures the impact of the scenarios, if anybody does.
+	StandIn string `json:"stand_in,omitempty"`
 }
 
 // newEvidence returns the evidence of a drill on embedded nodes.
@@ -98,13 +100,14 @@ func (e *evidence) addPace(p *pace) {
 	switch v := p.services; {
 	case v.kind == guardedServices:
 		e.Services.Text += "; the drill waits for their votes before and after each fault"
+		e.Services.StandIn = "a client of the drill stands in for your services, with their stored settings, also if none is running"
 		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards",
-			"locks that your services already held: the drill measures whether they could take new ones")
+			"your services' own calls and held locks: the stand-in only tries new locks")
 	case v.kind == bestEffortServices: // these need no vote
 		e.warn("with best effort, the servers do not show which nodes your services use: if only some of these, a drill of a minority can stop their locks")
 	case v.hasStoredSettings():
-		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
-			"their restart delay is %v", p.settle, v.restartDelay())
+		e.warn("the drill cannot tell when your services have their votes back, and pauses for %v between two faults; "+
+			"their restart delay is %v", p.pause(), v.restartDelay())
 	default:
 		e.warn("the drill cannot tell when your services have their votes back, and relies on --settle %v; "+
 			"if they use best effort, the result does not hold for them", p.settle)
@@ -118,12 +121,25 @@ func (e *evidence) addSurvivors(nodes []int) {
 	}
 }
 
-// addOutcomes adds the scenarios that were skipped, and those that stopped the services.
+// addAccount warns of what a scenario has done beyond its plan.
+func (e *evidence) addAccount(name string, a account) {
+	for _, f := range a.Faults {
+		if f.Unplanned {
+			e.warn("in %s, more has failed than was planned (%v): check whether your commands reach other servers", name, f)
+		}
+		if f.masters != nil && f.OldFate == masterSilent {
+			e.warn("the old master %s does not answer: unless it has been replaced, start it again", f.Old)
+		}
+	}
+	if got := a.Services; got != nil && got.Locking == lockingStalled {
+		e.warn("in %s, the stand-in for your services could take no new lock for %s", name, got.stallText())
+	}
+}
+
+// addOutcomes adds the scenarios' accounts, and the scenarios that were skipped.
 func (e *evidence) addOutcomes(outcomes []outcome) {
 	for _, out := range outcomes {
-		if got := out.account.Services; got != nil && got.Locking == lockingStalled {
-			e.warn("in %s, your services could take no new lock for %s", out.name, got.stallText())
-		}
+		e.addAccount(out.name, out.account)
 		if out.skipped == "" {
 			continue
 		}
@@ -182,7 +198,11 @@ func (e *evidence) subject() (facts []report.Fact) {
 		}
 		facts = append(facts, report.Fact{Name: fmt.Sprintf("node %d", i+1), Value: text})
 	}
-	return append(facts, report.Fact{Name: "services", Value: e.Services.Text})
+	facts = append(facts, report.Fact{Name: "services", Value: e.Services.Text})
+	if e.Services.StandIn != "" {
+		facts = append(facts, report.Fact{Name: "stand-in", Value: e.Services.StandIn})
+	}
+	return facts
 }
 
 // print prints facts, the skipped scenarios and the warnings, and an empty line.

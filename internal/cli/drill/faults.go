@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,11 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// These faults of a history reach all clients of a server.
+// These faults reach all clients of a server.
 const (
 	nodeStopped = "stopped"
+	restarted   = "restarted"   // without a command for that node
+	unreachable = "unreachable" // the same, and it has kept its process
 	clockSet    = "clock set"
 	// failedOver lasts until the new master votes: a lock may live on the old master for a while,
 	// and be lost only then.
@@ -28,8 +31,8 @@ func (s *scenarioRun) stop(nodes ...int) error {
 		if err := s.checkReachable(s.ctx); err != nil {
 			return fmt.Errorf("%w: repair it first, because the drill stops no other node meanwhile", err)
 		}
-		if s.ctx.Err() != nil {
-			return s.ctx.Err()
+		if err := cmp.Or(s.checkNothingUnplanned(), s.ctx.Err()); err != nil {
+			return err
 		}
 		began := time.Now()
 		if err := s.showWhile("the node to stop", func() error { return s.stopNode(i) }); err != nil {

@@ -1,6 +1,8 @@
 package drill
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -22,13 +24,28 @@ type pace struct {
 	recovering bool      // the services' votes have not been seen since
 	lastFault  time.Time // when the last step with such a fault was over
 	noVotes    error     // why the votes have not come back; the drill waits for them only once
+	unplanned  error     // names a server that has restarted or failed over without a command
 }
 
 // noteFault must be called before a server is stopped or failed over.
 func (p *pace) noteFault() { p.disturbed, p.recovering = true, true }
 
-// pause returns about how long the drill waits between two faults.
-func (p *pace) pause() time.Duration { return max(p.settle, p.recoveryTime()) }
+// pause returns the least time between two faults. The services' stored restart delay counts also
+// if the drill cannot see their votes.
+func (p *pace) pause() time.Duration {
+	if p.services != nil && p.services.hasStoredSettings() {
+		return max(p.settle, p.services.restartDelay())
+	}
+	return p.settle
+}
+
+// blindPause is pause without the time for which the drill watches the services' votes.
+func (p *pace) blindPause() time.Duration {
+	if p.services.areGuarded() {
+		return p.settle
+	}
+	return p.pause()
+}
 
 // recoveryTime returns about how long the drill waits for the services after a fault.
 func (p *pace) recoveryTime() time.Duration {
@@ -50,14 +67,15 @@ func (p *pace) refusal(sc scenario) string {
 }
 
 // beforeFault returns nil once a server may be stopped or failed over: all nodes vote for the
-// services, and --settle has passed since the last fault. That includes a restart before the drill.
+// services, and the pause has passed since the last fault. That includes a restart before the drill.
 func (s *scenarioRun) beforeFault() error {
-	if err := s.checkReachable(s.ctx); err != nil {
+	if err := cmp.Or(s.checkReachable(s.ctx), s.checkNothingUnplanned()); err != nil {
 		return err
 	}
-	settled := s.pace.lastFault.Add(s.pace.settle)
-	if o, real := s.nodes.(*userNodes); real && s.pace.settle > 0 {
-		if at := o.lastStart(s.ctx).Add(noticeTime + s.pace.settle); at.After(settled) {
+	pause := s.pace.blindPause()
+	settled := s.pace.lastFault.Add(pause)
+	if o, real := s.nodes.(*userNodes); real && pause > 0 {
+		if at := o.lastStart(s.ctx).Add(noticeTime + pause); at.After(settled) {
 			settled = at
 		}
 	}
@@ -65,10 +83,33 @@ func (s *scenarioRun) beforeFault() error {
 		return err
 	}
 	left := time.Until(settled)
-	s.timeline.row(time.Now(), dim, "wait", fmt.Sprintf("for %v, so that other locks have had --settle %v since the last restart or failover",
-		cli.WholeSeconds(left), s.pace.settle))
-	s.showFor("--settle to pass", left)
+	s.timeline.row(time.Now(), dim, "wait", fmt.Sprintf("for %v, so that other locks have had %v since the last restart or failover",
+		cli.WholeSeconds(left), pause))
+	s.showFor("the pause between two faults", left)
 	return s.awaitServices()
+}
+
+// checkNothingUnplanned returns an error once a server has restarted or failed over without a
+// command for it. If the user's commands did that, the next fault may be an outage.
+func (s *scenarioRun) checkNothingUnplanned() error {
+	if s.lookAtServers(); s.pace.unplanned == nil || s.pace.allowOutage {
+		return nil
+	}
+	return fmt.Errorf("%w: the drill causes no further fault without --allow-outage", s.pace.unplanned)
+}
+
+// lookAtServers notes which of the user's servers have changed, also after an interrupt.
+func (s *scenarioRun) lookAtServers() {
+	o, real := s.nodes.(*userNodes)
+	if !real {
+		return
+	}
+	o.log.look(context.WithoutCancel(s.ctx), s.stopped)
+	for _, c := range o.log.changes {
+		if !c.planned && s.pace.unplanned == nil {
+			s.pace.unplanned = fmt.Errorf("node %d has %s, although the drill ran no command for it", c.node+1, o.kindOf(c))
+		}
+	}
 }
 
 // afterFault returns nil once the servers that a step has disturbed vote for the services again.

@@ -148,6 +148,7 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	var startErr error
 	func() {
 		defer func() { startErr = s.startStopped() }() // also after a panic
+		s.lookAtServers()
 		if sc.disturbsServers() {
 			if err = s.beforeFault(); err == nil {
 				err = s.watchServices()

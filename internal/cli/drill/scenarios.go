@@ -52,7 +52,7 @@ var scenarios = []scenario{
 		standIn: "one-node", estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
 	{name: "majority", text: "a majority is stopped: the lock is lost by its deadline, and nobody gets it until the nodes are back",
 		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
-	{name: "restart", text: "a node restarts and may forget a lock: no other client may get the lock with its vote",
+	{name: "restart", text: "a majority is stopped and restarted, and may forget a lock: no other client may get the lock with their votes",
 		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(6), run: withClients(forgetLock)},
 	{name: "rolling", text: "all nodes restart, one after the other, while a lock is held", needs: []capability{canStop}, restartsMost: true, maxStopped: one,
 		estimate: func(n int, ttl, pause time.Duration) time.Duration {

@@ -105,6 +105,7 @@ func TestBadInputOfADrillSaysWhatToDo(t *testing.T) {
 		"one-node|--nodes|" + nodes + "|" + both("systemctl stop redis"):          "use {node}",
 		"one-node|--nodes|unix:///a,unix:///b,unix:///c|" + both("{port}"):        "has a socket",
 		"one-node|--nodes|unix:///a;reboot,unix:///b,unix:///c|" + both("{addr}"): "a meaning in a shell",
+		"one-node|--nodes|" + nodes + "|" + both("x {replica-port}"):              "are for --failover-cmd",
 		"one-node|--nodes|redis://:hunter2@a:1":                                   "--nodes-file",
 	} {
 		_, errs := clitest.Execute(t, cli.ExitUsage, strings.Split("drill|"+args, "|")...)

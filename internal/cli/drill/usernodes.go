@@ -26,6 +26,7 @@ type userNodes struct {
 	commands    nodeCommands
 	allowOutage bool // a scenario may stop a majority
 
+	log      *serverLog
 	runIDs   map[int]string // of the servers before they were stopped
 	survived []int          // nodes whose process has outlived --stop-cmd
 }
@@ -49,6 +50,7 @@ func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nod
 	if o.Nodes, err = cli.NewNodes(list); err != nil {
 		return nil, err
 	}
+	o.log = newServerLog(o.Nodes)
 	if err := c.check(o); err != nil {
 		o.Close()
 		return nil, err
@@ -136,25 +138,28 @@ const (
 func (o *userNodes) stop(i int) error {
 	ctx := context.Background()
 	id, _ := masterRunID(ctx, o.Clients[i]) // only a warning depends on it
-	if err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i); err != nil {
+	o.log.expected[i] = true
+	output, err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i)
+	if err != nil {
 		return err
 	}
 	if poll(ctx, stateInterval, stateTimeout, func() bool { return o.ping(ctx, i) != nil }) {
 		o.runIDs[i] = id
 		return nil
 	}
-	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
-		"a supervisor has started the node again", i+1, o.Addr(i))
+	return fmt.Errorf("--stop-cmd succeeded (%s), but node %d still answers at %s: check whether it stopped another server, or whether "+
+		"a supervisor has started the node again", output, i+1, o.Addr(i))
 }
 
 func (o *userNodes) start(i int) error {
 	ctx := context.Background()
-	if err := o.commands.run(ctx, "--start-cmd", o.commands.start, o, i); err != nil {
+	output, err := o.commands.run(ctx, "--start-cmd", o.commands.start, o, i)
+	if err != nil {
 		return err
 	}
 	var last error
 	if !poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
-		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
+		return fmt.Errorf("--start-cmd succeeded (%s), but node %d does not answer at %s: %v", output, i+1, o.Addr(i), last)
 	}
 	if id, _ := masterRunID(ctx, o.Clients[i]); id != "" && id == o.runIDs[i] {
 		o.survived = append(o.survived, i)
@@ -236,7 +241,9 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the run id of node %d: %w", i+1, err)
 	}
-	if err := o.commands.run(ctx, "--failover-cmd", o.commands.failover, o, i); err != nil {
+	o.log.expected[i] = true
+	output, err := o.commands.run(ctx, "--failover-cmd", o.commands.failover, o, i)
+	if err != nil {
 		return nil, err
 	}
 	ok := poll(ctx, stateInterval, o.commands.timeout, func() bool {
@@ -253,7 +260,8 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	if ok || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica", o.commands.timeout, i+1, o.Addr(i))
+	return nil, fmt.Errorf("--failover-cmd succeeded (%s), but %v later node %d (%s) has no other master: check that the command promotes its replica",
+		output, o.commands.timeout, i+1, o.Addr(i))
 }
 
 // masterRunID returns the run id of the server that c reaches. It returns an error if that is not a

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -11,18 +12,18 @@ import (
 
 const (
 	watchInterval = 100 * time.Millisecond
-	// leastStall is the shortest wait for a quorum that counts as an outage of the services. A busy
-	// machine causes waits of a second by itself.
+	// leastStall is the shortest silence that counts as an outage. A busy machine causes waits of a
+	// second by itself, but no refusals.
 	leastStall = 2 * time.Second
 )
 
-// watchedPool is a pool with the services' settings.
+// watchedPool is a pool with the services' settings, which stands in for them.
 type watchedPool interface {
 	Ready(context.Context) error
 	Stats() redlock.Stats
 }
 
-// watch measures what a scenario's faults do to guarded services. The drill's own clients cannot
+// watch measures what a scenario's faults do to guarded services. The scenario's clients cannot
 // tell, because their restart delay is shorter. Ready takes none of the services' locks.
 type watch struct {
 	cancel  context.CancelFunc
@@ -30,13 +31,16 @@ type watch struct {
 
 	mu          sync.Mutex // guards the fields below
 	longestWait time.Duration
+	wasReady    bool      // so a node without a vote has lost it, and is not merely connecting
+	refusal     string    // the first reason for which the nodes refused a quorum
 	lacksVote   bool      // at the last look, a node had no vote
 	since       time.Time // the beginning of that lack, or of a later repair
 	recovery    time.Duration
 }
 
-// startWatch runs two goroutines, because Ready blocks in an outage. stop ends them.
-func startWatch(ctx context.Context, pool watchedPool) *watch {
+// startWatch runs two goroutines, because Ready blocks in an outage. stop ends them. spare is how
+// many nodes the pool can do without.
+func startWatch(ctx context.Context, pool watchedPool, spare int) *watch {
 	w := &watch{}
 	ctx, w.cancel = context.WithCancel(ctx)
 	repeat := func(f func()) {
@@ -56,17 +60,48 @@ func startWatch(ctx context.Context, pool watchedPool) *watch {
 				began = time.Now()
 			}
 			err = pool.Ready(ctx)
-			w.noteWait(time.Since(began))
+			w.noteWait(time.Since(began), err == nil)
 		})
 	})
-	w.running.Go(func() { repeat(func() { w.noteVotes(cli.DescribeVotes(pool.Stats().Nodes) == "") }) })
+	w.running.Go(func() {
+		repeat(func() {
+			wasReady := w.hasBeenReady()
+			nodes := pool.Stats().Nodes
+			w.noteVotes(cli.DescribeVotes(nodes) == "")
+			if why := refusals(nodes); wasReady && len(why) > spare {
+				w.noteRefusal(why[0])
+			}
+		})
+	})
 	return w
 }
 
-func (w *watch) noteWait(d time.Duration) {
+// refusals returns the reason of each node that answers, but does not vote.
+func refusals(nodes []redlock.NodeStats) (why []string) {
+	for _, n := range nodes {
+		if n.Connected && n.Down == "" && !n.Votes {
+			why = append(why, cli.NameFlags(n.NoVote))
+		}
+	}
+	return why
+}
+
+func (w *watch) noteWait(d time.Duration, ready bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.longestWait = max(w.longestWait, d)
+	w.longestWait, w.wasReady = max(w.longestWait, d), w.wasReady || ready
+}
+
+func (w *watch) hasBeenReady() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.wasReady
+}
+
+func (w *watch) noteRefusal(why string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.refusal = cmp.Or(w.refusal, why)
 }
 
 // noteVotes records whether all nodes vote now.
@@ -98,12 +133,12 @@ func (w *watch) noteRepair() {
 func (w *watch) stop(recovered bool) *impact {
 	w.cancel()
 	w.running.Wait()
-	got := &impact{Locking: lockingUnknown, LongestWait: secondsOf(w.longestWait)}
+	got := &impact{Locking: lockingUnknown, Refusal: w.refusal, LongestWait: secondsOf(w.longestWait)}
 	if recovered {
 		w.noteVotes(true)
 		got.Locking, got.Recovery = lockingContinued, secondsOf(w.recovery)
 	}
-	if w.longestWait >= leastStall {
+	if w.longestWait >= leastStall || w.refusal != "" {
 		got.Locking = lockingStalled
 	}
 	return got
@@ -117,7 +152,7 @@ func (s *scenarioRun) watchServices() (err error) {
 	if s.servicesPool, err = s.pace.services.newPool(); err != nil {
 		return err
 	}
-	s.watch = startWatch(s.ctx, s.servicesPool)
+	s.watch = startWatch(s.ctx, s.servicesPool, s.pace.services.spareNodes())
 	return nil
 }
 
@@ -132,9 +167,11 @@ func (s *scenarioRun) impactOnServices(faults []playedFault) *impact {
 	case s.pace.services == nil:
 		return nil
 	case reachServers(faults), got.Locking == lockingStalled:
-		return got
 	case s.unconfirmed: // there may have been nothing to bear
-		return &impact{Locking: lockingUnknown}
+		got = &impact{Locking: lockingUnknown}
+	default:
+		got = &impact{Locking: lockingUntouched}
 	}
-	return &impact{Locking: lockingUntouched}
+	got.hasStandIn = s.pace.services.areGuarded()
+	return got
 }

@@ -1,0 +1,75 @@
+package drill
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// The faults that the user's servers and the drill's clients have shown, beyond the recorded ones.
+
+// addChanges adds the masters to the planned failover among the faults, and appends the restarts
+// and failovers that were not planned.
+func (o *userNodes) addChanges(ctx context.Context, faults []playedFault) []playedFault {
+	planned := slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == failedOver })
+	for _, c := range o.log.changes {
+		switch {
+		case c.planned && planned >= 0:
+			faults[planned].masters = o.mastersOf(ctx, c)
+		case c.planned:
+		case o.kindOf(c) == failedOver:
+			faults = append(faults, playedFault{Kind: failedOver, Scope: serverScope, Nodes: []int{c.node + 1},
+				Unplanned: true, masters: o.mastersOf(ctx, c)})
+		default:
+			faults = addUnplanned(faults, restarted, c.node+1)
+		}
+	}
+	return faults
+}
+
+// kindOf returns failedOver if a cluster or Sentinels name another address, and else restarted.
+func (o *userNodes) kindOf(c serverChange) string {
+	if o.follows(c.node) && c.from.addr != c.to.addr {
+		return failedOver
+	}
+	return restarted
+}
+
+func (o *userNodes) mastersOf(ctx context.Context, c serverChange) *masters {
+	return &masters{Old: c.from.addr, New: c.to.addr, OldFate: o.log.fateOf(ctx, c)}
+}
+
+// addUnreachable appends the nodes that have no fault yet, although a client could not reach them
+// for longer than a busy machine explains.
+func addUnreachable(faults []playedFault, records []redlocktest.Record, addresses []string) []playedFault {
+	type view struct{ client, node string }
+	lostAt := map[view]time.Duration{}
+	for _, r := range records {
+		for v, since := range lostAt {
+			node := slices.Index(addresses, v.node) + 1
+			isKnown := slices.ContainsFunc(faults, func(f playedFault) bool { return slices.Contains(f.Nodes, node) })
+			if v.client == r.Client && r.At-since >= leastStall && node > 0 && !isKnown {
+				faults = addUnplanned(faults, unreachable, node)
+			}
+		}
+		switch {
+		case r.Kind == redlocktest.NodeEvent && r.Text == "lost":
+			lostAt[view{r.Client, r.Node}] = r.At
+		case r.Kind == redlocktest.NodeEvent && r.Text == "back":
+			delete(lostAt, view{r.Client, r.Node})
+		}
+	}
+	return faults
+}
+
+// addUnplanned adds a node, which is numbered from 1, to the unplanned fault of a kind.
+func addUnplanned(faults []playedFault, kind string, node int) []playedFault {
+	i := slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == kind })
+	if i < 0 {
+		i, faults = len(faults), append(faults, playedFault{Kind: kind, Scope: serverScope, Unplanned: true})
+	}
+	faults[i].Nodes = slices.Compact(slices.Sorted(slices.Values(append(faults[i].Nodes, node))))
+	return faults
+}

@@ -1,0 +1,159 @@
+package drill
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// The user's commands can do less or more than they should. So the drill asks the servers which
+// process is behind each node, and takes restarts and failovers from the answers.
+
+// server is a process that a node has led to.
+type server struct {
+	run     string // its run ID
+	addr    string // its IP address and port, or its socket
+	tlsName string // the host name that its certificate was checked against, if any
+}
+
+// serverChange says that a node leads to another process than at the look before.
+type serverChange struct {
+	node     int
+	from, to server
+	planned  bool // the drill had run a command for this node
+}
+
+// serverLog has the changes of the user's servers during one scenario.
+type serverLog struct {
+	nodes    *cli.Nodes
+	last     []server     // by node; the zero value until it has answered
+	expected map[int]bool // nodes whose next change is planned
+	changes  []serverChange
+}
+
+func newServerLog(nodes *cli.Nodes) *serverLog {
+	return &serverLog{nodes: nodes, last: make([]server, nodes.Len()), expected: map[int]bool{}}
+}
+
+// look asks all nodes at once, except the stopped ones. A node that does not answer has not changed.
+func (l *serverLog) look(ctx context.Context, stopped map[int]bool) {
+	now := make([]server, len(l.last))
+	var all sync.WaitGroup
+	for i := range now {
+		if !stopped[i] {
+			all.Go(func() { now[i] = identify(ctx, *l.nodes.Targets[i].Options) })
+		}
+	}
+	all.Wait()
+	for i, found := range now {
+		if found.run == "" {
+			continue
+		}
+		if before := l.last[i]; before.run != "" && before.run != found.run {
+			l.changes = append(l.changes, serverChange{node: i, from: before, to: found, planned: l.expected[i]})
+			delete(l.expected, i)
+		}
+		l.last[i] = found
+	}
+}
+
+// confirms returns whether the command for node i has ended its server's process, or replaced it.
+func (l *serverLog) confirms(i int) bool {
+	return slices.ContainsFunc(l.changes, func(c serverChange) bool { return c.planned && c.node == i })
+}
+
+// identify returns the server that a new connection reaches; the zero value if it does not answer.
+func identify(ctx context.Context, o redis.Options) server {
+	var mu sync.Mutex // guards found, because a dial can outlast its request
+	var found server
+	dial := o.Dialer
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		found.addr = conn.RemoteAddr().String()
+		if secure, ok := conn.(*tls.Conn); ok {
+			found.tlsName = secure.ConnectionState().ServerName
+		}
+		return conn, nil
+	}
+	c := cli.PlainClient(o)
+	defer c.Close()
+	run := c.InfoMap(ctx, "server").Item("Server", "run_id")
+	if run == "" {
+		return server{}
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	found.run = run
+	return found
+}
+
+// masterFate is what has become of the old master of a failover. --json writes these values.
+type masterFate string
+
+const (
+	masterRunning   masterFate = "running"
+	masterRestarted masterFate = "restarted"
+	masterSilent    masterFate = "silent"
+	// masterHidden is for a new master with the address of the old one, as behind a proxy.
+	masterHidden masterFate = "unknown"
+)
+
+// fateOf asks the server that a node has left, at its own address.
+func (l *serverLog) fateOf(ctx context.Context, c serverChange) masterFate {
+	if c.from.addr == c.to.addr {
+		return masterHidden
+	}
+	o := *l.nodes.Targets[c.node].Options
+	if o.TLSConfig != nil && c.from.tlsName != "" {
+		o.TLSConfig = o.TLSConfig.Clone()
+		o.TLSConfig.ServerName = c.from.tlsName
+	}
+	o.Addr = c.from.addr
+	o.Dialer = redis.NewDialer(&o)
+	switch identify(ctx, o).run {
+	case "":
+		return masterSilent
+	case c.from.run:
+		return masterRunning
+	}
+	return masterRestarted
+}
+
+// findReplica returns the address of the replica that has most of a master's data.
+func findReplica(ctx context.Context, master *redis.Client) (addr string, _ error) {
+	info, err := master.InfoMap(ctx, "replication").Result()
+	if err != nil {
+		return "", err
+	}
+	most := int64(-1)
+	for n := 0; info["Replication"]["slave"+strconv.Itoa(n)] != ""; n++ {
+		fields := map[string]string{}
+		for field := range strings.SplitSeq(info["Replication"]["slave"+strconv.Itoa(n)], ",") {
+			name, value, _ := strings.Cut(field, "=")
+			fields[name] = value
+		}
+		offset, _ := strconv.ParseInt(fields["offset"], 10, 64)
+		candidate := net.JoinHostPort(fields["ip"], fields["port"])
+		// A replica announces any text as its address, and a shell will read it.
+		if fields["state"] == "online" && offset > most && shellSafe.MatchString(candidate) {
+			addr, most = candidate, offset
+		}
+	}
+	if addr == "" {
+		return "", errors.New("its master lists none that is online")
+	}
+	return addr, nil
+}
