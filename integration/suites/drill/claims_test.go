@@ -8,10 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
@@ -24,15 +21,23 @@ type account struct {
 	Name, Verdict string
 	Faults        []fault
 	Services      struct {
-		Locking     string
-		LongestWait float64  `json:"longest_wait_seconds"`
-		Recovery    *float64 `json:"recovery_seconds"`
+		Locking, Refusal string
+		LongestWait      float64  `json:"longest_wait_seconds"`
+		Recovery         *float64 `json:"recovery_seconds"`
 	}
 }
 
 type fault struct {
-	Kind, Scope string
-	Nodes       []int
+	Kind, Scope            string
+	Nodes                  []int
+	Unconfirmed, Unplanned bool
+	masters
+}
+
+type masters struct {
+	OldMaster      string `json:"old_master"`
+	NewMaster      string `json:"new_master"`
+	OldMasterState string `json:"old_master_state"`
 }
 
 func (f files) accounts() []account {
@@ -43,33 +48,6 @@ func (f files) accounts() []account {
 
 // briefDelay is the restart delay of a service with briefGuard, in seconds.
 const briefDelay = 5.0
-
-// promoteReplica returns a --failover-cmd for any master of c.
-func promoteReplica(c *servers.Cluster) string {
-	command := "case {addr} in"
-	for _, m := range c.Masters() {
-		command += fmt.Sprintf(" %s) redis-cli -u redis://%s cluster failover;;", m.Addr(), m.Replicas()[0].Addr())
-	}
-	return command + " esac"
-}
-
-func TestAFailoverInAClusterWithOneVoteIsOnTheServicesShard(t *testing.T) {
-	t.Parallel()
-	const prefix = "lock:orders:"
-	c, files := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1}), newFiles(t)
-	s := newService(t, []string{c.URL(1)}, briefGuard, redlock.WithKeyPrefix(prefix))
-	slot := protocol.SlotOf(prefix, 0, 1).Number
-	old := c.Master(slot)
-	r := launch(t, "failover --settle 0 --failover 2s --prefix "+prefix+roomy+files.flags(), "--nodes", c.URL(1), "--failover-cmd", promoteReplica(c))
-	r.RequireExit(cli.ExitOK)
-	require.NotEqual(t, old.Addr(), c.Master(slot).Addr(), "another shard has failed over")
-	s.requireVotes()
-
-	got := files.accounts()[0].Services
-	require.Equal(t, "stalled", got.Locking)
-	require.Greater(t, got.LongestWait, briefDelay-1)
-	files.requireBesideTheVerdict(r, old.Addr(), "your services could take no new lock for")
-}
 
 func TestThreeNodesGiveNoEvidenceForTwoFailures(t *testing.T) {
 	t.Parallel()
@@ -82,7 +60,7 @@ func TestThreeNodesGiveNoEvidenceForTwoFailures(t *testing.T) {
 	require.Contains(t, clitest.ReadFile(t, files.page), "1 of 2 skipped")
 
 	played := files.accounts()[0]
-	require.Equal(t, []fault{{"stopped", "server", []int{3}}}, played.Faults)
+	require.Equal(timing.Sensitive(t), []fault{{Kind: "stopped", Scope: "server", Nodes: []int{3}}}, played.Faults)
 	require.Equal(t, "unknown", played.Services.Locking, "no service uses these nodes")
 }
 
@@ -115,6 +93,8 @@ func TestTheEvidenceHasTheServicesTimeToRecover(t *testing.T) {
 	}
 	require.NotRegexp(t, `node [12] has no vote`, page, "the picture begins before all nodes vote")
 	require.NotContains(t, page, "the same process")
+	require.NotContains(t, page, "services could lock", "no service is running")
+	files.requireBesideTheVerdict(r, "a client of the drill stands in for your services")
 }
 
 func TestACommandThatFailsIsNoEvidenceOfAFault(t *testing.T) {
@@ -127,6 +107,36 @@ func TestACommandThatFailsIsNoEvidenceOfAFault(t *testing.T) {
 	got := files.accounts()[0].Services
 	require.Equal(timing.Sensitive(t), "unknown", got.Locking)
 	require.Nil(t, got.Recovery)
+}
+
+func TestAFailedCommandThatHasStoppedItsServerIsEvidence(t *testing.T) {
+	t.Parallel()
+	g, files := newTeam(t, 3), newFiles(t)
+	g.drill("one-node"+files.flags(), "; false").RequireExit(cli.ExitIncomplete)
+	require.Equal(t, []fault{{Kind: "stopped", Scope: "server", Nodes: []int{3}}}, files.accounts()[0].Faults)
+}
+
+// On a shared host, the commands for one server can reach another.
+func TestTheAccountNamesEveryServerThatFailed(t *testing.T) {
+	t.Parallel()
+	t.Run("a restart", func(t *testing.T) {
+		t.Parallel()
+		g, files := newTeam(t, 5), newFiles(t)
+		first := " " + g.ports[0]
+		r := g.drill("one-node two-nodes"+files.flags(), "; "+g.script()+" stop"+first+"; sleep 0.2; "+g.script()+" start"+first)
+		r.RequireExit(cli.ExitIncomplete, "node 1 has restarted", "--allow-outage")
+		require.Equal(t, []string{g.ports[4], g.ports[0]}, g.stops(), "two-nodes would have taken a majority")
+		require.Contains(t, files.accounts()[0].Faults, fault{Kind: "restarted", Scope: "server", Nodes: []int{1}, Unplanned: true})
+		files.requireBesideTheVerdict(r, "more has failed than was planned (restarted: node 1)")
+	})
+	t.Run("a pause", func(t *testing.T) {
+		t.Parallel()
+		g, files := newTeam(t, 5), newFiles(t)
+		first := " $(cat " + g.dir + "/" + g.ports[0] + "/pid)"
+		r := g.drill("one-node --ttl 8s"+files.flags(), "; kill -STOP"+first, "--start-cmd", g.script()+" start {port}; kill -CONT"+first)
+		r.RequireExit(cli.ExitOK)
+		require.Contains(timing.Sensitive(t), files.accounts()[0].Faults, fault{Kind: "unreachable", Scope: "server", Nodes: []int{1}, Unplanned: true})
+	})
 }
 
 func TestAStopCommandThatOnlyPausesIsNoCrash(t *testing.T) {

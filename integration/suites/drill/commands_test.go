@@ -135,6 +135,21 @@ func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), says), r.Stderr.String())
 }
 
+func TestACommandWithoutEffectIsReportedWithItsOutput(t *testing.T) {
+	t.Parallel()
+	const idle = "echo nothing to do for {node} with s3cret # redis-cli -a s3cret"
+	for flag, answering := range map[string]int{"--stop-cmd": 3, "--start-cmd": 2} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			g, files := newTeam(t, 3), newFiles(t)
+			r := g.drill("one-node"+files.flags(), "", flag, idle)
+			r.RequireExit(cli.ExitIncomplete, flag+" succeeded (nothing to do for 3 with ***)")
+			require.NotContains(t, r.Stdout.String()+r.Stderr.String()+clitest.ReadFile(t, files.page)+clitest.ReadFile(t, files.json), "s3cret")
+			require.Equal(t, answering, g.answer())
+		})
+	}
+}
+
 func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
 	t.Parallel()
 	r := launch(t, "one-node --settle 0 --cmd-timeout 2s"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 5)),

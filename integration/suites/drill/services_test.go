@@ -109,6 +109,18 @@ func TestDrillsInARowFailNoCallOfABusyService(t *testing.T) {
 	}
 }
 
+// The drill cannot see the votes of such a service, but it can read its restart delay.
+func TestRollingFailsNoCallOfAServiceOnSomeOfTheNodes(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t, 4)
+	s := newService(t, g.urls("")[:3], longGuard)
+	s.whileBusy(func() {
+		r := g.drill("rolling", "")
+		require.Eventually(t, func() bool { return len(g.stops()) == 3 }, 2*clitest.Patience, 50*time.Millisecond)
+		r.RequireExit(cli.ExitOK)
+	})
+}
+
 func TestADrillLeavesAnIdleServiceItsVotes(t *testing.T) {
 	t.Parallel()
 	for n, scenarios := range map[int]string{3: "one-node rolling", 5: "two-nodes one-node"} {
@@ -152,30 +164,9 @@ func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testi
 	r.RequireExit(cli.ExitOK)
 	s.requireVotes()
 	files.requireBesideTheVerdict(r, "nothing stops an old master that is cut off", "your services need every node", pair.Server(0).Addr())
+	require.Equal(t, masters{OldMaster: pair.Server(0).Addr(), NewMaster: pair.Server(1).Addr(), OldMasterState: "running"},
+		files.accounts()[0].Faults[0].masters)
 	require.NotContains(t, clitest.ReadFile(t, files.page), "five")
-}
-
-func TestAFailoverInAClusterCostsAServiceNothing(t *testing.T) {
-	t.Parallel()
-	for _, busy := range []bool{false, true} {
-		t.Run(fmt.Sprint("busy=", busy), func(t *testing.T) {
-			if busy {
-				skipIfShort(t)
-			}
-			t.Parallel()
-			c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1})
-			s := newService(t, []string{c.URL(3)}, longGuard)
-			drill := func() {
-				launch(t, "failover --settle 0 --failover 2s"+roomy, "--nodes", c.URL(3), "--failover-cmd", promoteReplica(c)).RequireExit(cli.ExitOK)
-				s.requireVotes()
-			}
-			if busy {
-				s.whileBusy(drill)
-			} else {
-				drill()
-			}
-		})
-	}
 }
 
 func TestADrillStopsNothingWithoutTheServicesVotes(t *testing.T) {

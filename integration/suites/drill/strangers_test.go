@@ -76,7 +76,7 @@ func TestADrillWritesNothingUnderThePrefixOfOtherServices(t *testing.T) {
 			require.NotRegexp(t, "grant it|no AOF", r.Stdout.String())
 			require.Equal(t, c.guard == 0, strings.Contains(beforehand, "a drill of a minority can stop their locks"))
 			if c.ofDrill < c.ofService {
-				require.Contains(t, beforehand, "relies on --settle 0s; their restart delay is 5s")
+				require.Contains(t, beforehand, "pauses for 5s between two faults; their restart delay is 5s")
 			}
 			require.Equal(t, c.guard > 0 && c.marker == "", strings.Contains(oneLine(r.Stdout.String()), "run redlock ready --wait"),
 				"redlock ready shuts out clients with best effort, and those of the first format")
