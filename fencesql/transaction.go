@@ -40,6 +40,8 @@ type link interface {
 	// checkCommit also fails if the transaction cannot be committed.
 	checkCommit(ctx context.Context) error
 	checkRollback(ctx context.Context) error
+	// wasOpen is true if the driver tells that the transaction was open at the last answer.
+	wasOpen() bool
 	commit(ctx context.Context) error
 	rollback(ctx context.Context) error
 }
@@ -78,7 +80,11 @@ func (t *transaction) commit(caller context.Context) error {
 // failed work then returns nil, although a part of that work has stayed.
 func (t *transaction) checkCommit(ctx, caller context.Context) error {
 	if caller.Err() != nil {
-		if err := t.store.dialect.checkSavepoints(ctx, t.link.queryRow); err != nil {
+		err := t.store.dialect.checkSavepoints(ctx, t.link.queryRow)
+		if err != nil && !errors.Is(err, errOpenSavepoint) && t.store.dialect.lacksAnswer(err) && !t.link.wasOpen() {
+			err = commitUnknown("the connection is broken, and the function of Tx may have ended the transaction")
+		}
+		if err != nil {
 			return withEndOf(caller, err)
 		}
 	}
@@ -88,8 +94,8 @@ func (t *transaction) checkCommit(ctx, caller context.Context) error {
 // commitError interprets the driver's error. sent says whether it is that of COMMIT.
 func (t *transaction) commitError(err error, sent bool) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.Is(err, ErrCommitUnknown):
+		return err
 	case t.endedEarly(err):
 		return errEndedEarly
 	case errors.Is(err, errOpenSavepoint):

@@ -36,7 +36,8 @@ import (
 //
 // fn must return the errors of its statements, and must not end the transaction. DDL ends it on
 // MySQL, and SQLite rolls back by itself after a full disk or a cancelled write. Later statements
-// could then be committed without a claim, so Tx returns ErrCommitUnknown.
+// could then be committed without a claim, so Tx returns ErrCommitUnknown. A broken connection can
+// hide from Tx that fn has ended the transaction.
 //
 // Drivers send no ROLLBACK TO SAVEPOINT with a context that has ended, so half of the savepoint's
 // work stays, and the nested transactions of libraries such as pgx and GORM do not report that. On

@@ -161,6 +161,11 @@ func (l *pgxLink[T, R, O]) checkRollback(context.Context) error {
 	return nil
 }
 
+func (l *pgxLink[T, R, O]) wasOpen() bool {
+	wire := pgxWireOf(l.tx)
+	return wire != nil && wire.TxStatus() != pgxIdle
+}
+
 func (l *pgxLink[T, R, O]) commit(ctx context.Context) error { return l.tx.Commit(ctx) }
 
 func (l *pgxLink[T, R, O]) rollback(ctx context.Context) error {

@@ -266,6 +266,46 @@ func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 	})
 }
 
+// Drivers hang up when a ctx ends during a statement. Only pgx still tells whether the transaction
+// was open before that.
+func TestAnInterruptedStatementHidesNoCommitOfAFunctionThatReturnsNil(t *testing.T) {
+	onEach(t, []backend{onPgx, onPq, onWrapped, onNative, onNativeConn}, func(t *testing.T, s *site) {
+		s.exec("INSERT INTO wallet VALUES (2, 0)")
+		rival, err := s.db.Begin()
+		require.NoError(t, err)
+		defer func() { _ = rival.Rollback() }()
+		require.NoError(t, sqlTxn{rival}.exec(t.Context(), credit))
+		interruptAfter := func(statement string) error {
+			ctx, hangUp := context.WithCancel(s.own(resource))
+			defer hangUp()
+			result := background(func() error {
+				return s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
+					err := errors.Join(add(1)(ctx, tx), tx.exec(ctx, statement))
+					_ = tx.exec(ctx, credit)
+					return err
+				})
+			})
+			s.awaitWaiters(1)
+			hangUp()
+			err := result()
+			require.ErrorIs(t, err, context.Canceled)
+			// The server may not have noticed that the driver has hung up.
+			s.exec("SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'")
+			return err
+		}
+
+		err = interruptAfter("COMMIT")
+		require.EqualValues(t, 101, s.balance())
+		require.ErrorIs(t, err, fencesql.ErrCommitUnknown)
+
+		err = interruptAfter("SELECT 1")
+		require.EqualValues(t, 101, s.balance())
+		if s.driver == onPgx.driver {
+			require.Equal(t, rolledBack, outcomeOf(err), err)
+		}
+	})
+}
+
 // DDL commits on MariaDB. SQLite rolls back, and commits each later statement at once.
 func TestAStatementThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 	on(t, []backend{onMariaDB, onSQLite}, func(t *testing.T, s *site) {
