@@ -17,13 +17,15 @@ import (
 const Schema = `
 CREATE TABLE account (id TEXT PRIMARY KEY, cents BIGINT NOT NULL CHECK (cents >= 0));
 CREATE TABLE transfer (
-	key    TEXT PRIMARY KEY,
-	source TEXT NOT NULL REFERENCES account,
-	target TEXT NOT NULL REFERENCES account,
-	cents  BIGINT NOT NULL,
-	sent   BOOLEAN NOT NULL DEFAULT false
+	key      TEXT PRIMARY KEY,
+	source   TEXT NOT NULL REFERENCES account,
+	target   TEXT NOT NULL REFERENCES account,
+	cents    BIGINT NOT NULL,
+	sent     BOOLEAN NOT NULL DEFAULT false,
+	attempts INT NOT NULL DEFAULT 0,
+	due      TIMESTAMPTZ NOT NULL DEFAULT now()
 );
-CREATE INDEX unsent ON transfer (key) WHERE target = 'bank' AND NOT sent;
+CREATE INDEX unsent ON transfer (due) WHERE target = 'bank' AND NOT sent;
 INSERT INTO account VALUES ('bank', 0);`
 
 type Ledger struct {
@@ -124,20 +126,14 @@ var ErrRejected = errors.New("rejected by the bank")
 
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
-// It stops after a minute or 1000 payouts, or if sends fail without ErrRejected for 30 s or 20
-// times in a row. Failed payouts are left to later calls, and the error names the last five.
-// Each send gets 10 s: raise these times if your bank is slower.
+// It begins no payout after a minute, or after 20 failures in a row without ErrRejected. The error
+// names the last five failures. Each send gets 10 s: if you raise that, raise WithMaxHold, too.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
-	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
-		var due []Transfer
-		err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
-			due, err = unsent(ctx, tx)
-			return err
-		})
+	return l.pool.Do(ctx, "payouts", func(ctx context.Context) (err error) {
 		var failed []error
-		inARow, answered := 0, time.Now()
-		for _, t := range due {
-			if err != nil || ctx.Err() != nil {
+		for began, inARow := time.Now(), 0; err == nil && time.Since(began) < time.Minute; {
+			var t Transfer
+			if err = l.retry(ctx, t.takeNext); err != nil {
 				break
 			}
 			limit, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -146,37 +142,34 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 			if failure != nil {
 				failed = append(failed, fmt.Errorf("payout %s: %w", t.Key, failure))
 			} else {
-				err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
-					_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
-					return err
-				})
+				err = l.retry(ctx, t.markSent)
 			}
 			if failure == nil || errors.Is(failure, ErrRejected) {
-				inARow, answered = 0, time.Now()
-			} else if inARow++; inARow == 20 || time.Since(answered) >= 30*time.Second {
+				inARow = 0
+			} else if inARow++; inARow == 20 {
 				err = errors.New("the bank seems to be down; if it has refused these payouts, make send wrap ErrRejected")
 			}
+		}
+		if errors.Is(err, sql.ErrNoRows) { // nothing more is due
+			err = nil
 		}
 		if more := len(failed) - 5; more > 0 {
 			failed = append(failed[more:], fmt.Errorf("%d more payouts have failed", more))
 		}
 		return errors.Join(append(failed, err, ctx.Err())...)
-	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(0), redlock.WithMaxHold(90*time.Second))
 }
 
-// unsent shuffles the payouts, or those that always fail could end every call early.
-func unsent(ctx context.Context, tx *sql.Tx) (due []Transfer, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent ORDER BY random() LIMIT 1000`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var t Transfer
-		if err := rows.Scan(&t.Key, &t.From, &t.To, &t.Cents); err != nil {
-			return nil, err
-		}
-		due = append(due, t)
-	}
-	return due, rows.Err()
+// takeNext reads the payout that has been due longest, so none starves. It postpones the payout
+// before it is sent, so the back-off also follows a crash. The delay doubles from 10 s to 160 s.
+func (t *Transfer) takeNext(ctx context.Context, tx *sql.Tx) error {
+	return tx.QueryRowContext(ctx, `
+		UPDATE transfer SET attempts = attempts + 1, due = now() + interval '10 s' * 2 ^ LEAST(attempts, 4)
+		WHERE key = (SELECT key FROM transfer WHERE target = 'bank' AND NOT sent AND due <= now() ORDER BY due LIMIT 1)
+		RETURNING key, source, target, cents`).Scan(&t.Key, &t.From, &t.To, &t.Cents)
+}
+
+func (t Transfer) markSent(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
+	return err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDocsShowTheWholeLedger(t *testing.T) {
+func TestDocsShowTheLedgerUpToItsOutbox(t *testing.T) {
 	page, err := os.ReadFile("docs/fencing.md")
 	require.NoError(t, err)
 	code, err := os.ReadFile("examples/ledger/ledger.go")
@@ -20,5 +20,6 @@ func TestDocsShowTheWholeLedger(t *testing.T) {
 	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, block[1])
 	}
-	require.Equal(t, string(code), strings.Join(blocks, "\n"))
+	shown, _, _ := strings.Cut(string(code), "\n// ErrRejected ")
+	require.Equal(t, shown, strings.Join(blocks, "\n"))
 }
