@@ -2,8 +2,8 @@
 // algorithm), with automatic renewal and fencing tokens. Locking goes on while a minority of these
 // nodes is down.
 //
-//	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
-//		fmt.Println("rebuilding") // pass ctx to all protected work: it ends if the lock is lost
+//	err = pool.Do(ctx, "invoice:42", func(ctx context.Context) error {
+//		fmt.Println("issuing") // pass ctx to all protected work: it ends if the lock is lost
 //		return nil
 //	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 //

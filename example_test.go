@@ -27,8 +27,8 @@ func Example() {
 	defer pool.Close()
 	ctx := context.Background()
 
-	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
-		fmt.Println("rebuilding") // pass ctx to all protected work: it ends if the lock is lost
+	err = pool.Do(ctx, "invoice:42", func(ctx context.Context) error {
+		fmt.Println("issuing") // pass ctx to all protected work: it ends if the lock is lost
 		return nil
 	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 	switch {
@@ -37,7 +37,7 @@ func Example() {
 	case err != nil: // ErrLost, for example
 		fmt.Println("check what was done before you retry:", err)
 	}
-	// Output: rebuilding
+	// Output: issuing
 }
 
 func ExampleOpen() {

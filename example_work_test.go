@@ -201,7 +201,7 @@ func ExampleWithOnce() {
 
 	for range 2 {
 		err := pool.Do(ctx, "newsletter", sendNewsletter,
-			redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(time.Hour),
+			redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour),
 			redlock.WithMaxWait(0), redlock.WithRunToCompletion())
 		switch {
 		case errors.Is(err, redlock.ErrHeld):

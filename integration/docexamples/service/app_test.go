@@ -156,7 +156,7 @@ func bill(ctx context.Context, pool *redlock.Pool, day string) {
 		}
 		return errors.Join(err, record(db, jobEnded, day))
 	},
-		redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(time.Hour),
+		redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour),
 		redlock.WithMaxWait(0), redlock.WithRunToCompletion())
 	if errors.Is(err, redlock.ErrHeld) {
 		err = record(db, jobSkipped, day)
