@@ -32,6 +32,7 @@ const patience = 2 * time.Minute // longer than the default restart delay
 // Servers are containers, numbered from 0. Each keeps its address through all faults.
 type Servers struct {
 	t         testing.TB
+	ctx       context.Context // not t.Context, which ends before the test's cleanups
 	docker    client.APIClient
 	ids, urls []string
 	clients   []*redis.Client
@@ -45,7 +46,7 @@ func Start(t testing.TB, n int, prefixes ...string) *Servers {
 	t.Cleanup(func() { _ = provider.Close() })
 	host, err := provider.DaemonHost(t.Context())
 	need(t, "Docker", err)
-	s, nodes := &Servers{t: t, docker: provider.Client()}, make([]redis.UniversalClient, n)
+	s, nodes := &Servers{t: t, ctx: context.Background(), docker: provider.Client()}, make([]redis.UniversalClient, n)
 	for i := range n {
 		nodes[i] = s.add(host)
 		s.awaitPing(i, "no answer on "+host+": set TESTCONTAINERS_HOST_OVERRIDE to the engine's address")
@@ -62,35 +63,36 @@ func (s *Servers) Clients() []*redis.Client { return s.clients }
 // URLs returns the URL of each server, for redlock.Open.
 func (s *Servers) URLs() []string { return s.urls }
 
-// Kill crashes server i.
+// Kill crashes server i. Its address still accepts connections and hangs up, as a proxy would,
+// because a parallel test could take a closed port. So ignore the log's advice on TLS and proxies.
 func (s *Servers) Kill(i int) {
-	_, err := s.docker.ContainerKill(s.t.Context(), s.ids[i], client.ContainerKillOptions{})
+	_, err := s.docker.ContainerKill(s.ctx, s.ids[i], client.ContainerKillOptions{})
 	require.NoError(s.t, err)
 }
 
 // Restart starts server i again without its data, so it has no vote for the restart delay.
 func (s *Servers) Restart(i int) {
-	_, err := s.docker.ContainerRestart(s.t.Context(), s.ids[i], client.ContainerRestartOptions{Timeout: new(int)})
+	_, err := s.docker.ContainerRestart(s.ctx, s.ids[i], client.ContainerRestartOptions{Timeout: new(int)})
 	require.NoError(s.t, err)
 	s.awaitPing(i, "no answer after the restart")
 }
 
 // Pause freezes server i: its connections stay open, and get no answer.
 func (s *Servers) Pause(i int) {
-	_, err := s.docker.ContainerPause(s.t.Context(), s.ids[i], client.ContainerPauseOptions{})
+	_, err := s.docker.ContainerPause(s.ctx, s.ids[i], client.ContainerPauseOptions{})
 	require.NoError(s.t, err)
 }
 
 // Resume ends the Pause of server i.
 func (s *Servers) Resume(i int) {
-	_, err := s.docker.ContainerUnpause(s.t.Context(), s.ids[i], client.ContainerUnpauseOptions{})
+	_, err := s.docker.ContainerUnpause(s.ctx, s.ids[i], client.ContainerUnpauseOptions{})
 	require.NoError(s.t, err)
 }
 
 // AwaitVotes waits until all of the pool's nodes vote. Pool.Ready waits only for a quorum.
 func (s *Servers) AwaitVotes(pool *redlock.Pool) {
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		ctx, cancel := context.WithTimeout(s.t.Context(), patience/4)
+		ctx, cancel := context.WithTimeout(s.ctx, patience/4)
 		defer cancel()
 		require.NoError(t, pool.Ready(ctx)) // begins the restart delay, also in an idle pool
 		health, err := pool.Check(ctx)      // asks the servers, whereas Stats may miss a restart
@@ -111,7 +113,7 @@ func need(t testing.TB, what string, err error) {
 
 // add starts a container, whose port the engine publishes on host.
 func (s *Servers) add(host string) *redis.Client {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience/2)
+	ctx, cancel := context.WithTimeout(s.ctx, patience/2)
 	defer cancel()
 	c, err := testcontainers.Run(ctx, cmp.Or(os.Getenv("REDLOCK_TEST_IMAGE"), "redis:7.4-alpine"),
 		testcontainers.WithCmd("redis-server", "--save", "", "--protected-mode", "no"),
@@ -157,6 +159,6 @@ func forward(t testing.TB, c testcontainers.Container) string {
 
 // awaitPing waits for a reply, because a published port accepts connections before its server does.
 func (s *Servers) awaitPing(i int, otherwise string) {
-	answers := func() bool { return s.clients[i].Ping(s.t.Context()).Err() == nil }
+	answers := func() bool { return s.clients[i].Ping(s.ctx).Err() == nil }
 	require.Eventually(s.t, answers, 10*time.Second, 50*time.Millisecond, otherwise)
 }

@@ -50,6 +50,19 @@ func TestTwoOfFiveMayFailAndAThirdLosesTheLockButNoUpdate(t *testing.T) {
 	require.Equal(t, 11, db.balance)
 }
 
+func TestCleanupsCanUseTheServers(t *testing.T) {
+	servers := Start(t, 1)
+	pool := newPool(t, servers)
+	servers.Pause(0)
+	t.Cleanup(func() {
+		servers.Resume(0)
+		servers.Kill(0)
+		servers.Restart(0)
+		servers.AwaitVotes(pool)
+		servers.Pause(0)
+	})
+}
+
 // newPool stands for one process of your service, so ignore the log's warning about a second pool.
 func newPool(t *testing.T, servers *Servers) *redlock.Pool {
 	pool, err := redlock.New(servers.Clients(), redlock.WithMaxWait(time.Minute),
