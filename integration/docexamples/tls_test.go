@@ -2,6 +2,7 @@ package docexamples
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	redisservers "github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/timing"
@@ -43,7 +45,11 @@ func TestMutualTLSLocksOnceTheFilesHaveATrustedCertificate(t *testing.T) {
 }
 
 // The steps are those of docs/setup.md. Best effort spares the test nine restart delays.
-func TestMutualTLSFailsNoCallWhileTheCAIsRotated(t *testing.T) {
+func TestRotatingTheCAFailsNoCallAndShutsOutTheOldOne(t *testing.T) {
+	page, err := os.ReadFile("../../docs/setup.md")
+	require.NoError(t, err)
+	require.Contains(t, string(page), "remove the old CA, and restart")
+
 	// Each certificate is its own CA.
 	old, next := redisservers.NewNamedCertificate(t, "old"), redisservers.NewNamedCertificate(t, "next")
 	write := func(to string, from ...string) {
@@ -88,6 +94,21 @@ func TestMutualTLSFailsNoCallWhileTheCAIsRotated(t *testing.T) {
 			s.Restart()
 		}
 	}
+	// admitOld counts the servers that accept a client certificate of the old CA.
+	admitOld := func() (n int) {
+		cert, err := tls.LoadX509KeyPair(old.File, old.KeyFile)
+		require.NoError(t, err)
+		// Unlike Certificates, this shows a certificate even if the server does not name its CA.
+		config := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }}
+		for _, addr := range addrs {
+			client := redis.NewClient(&redis.Options{Addr: addr, TLSConfig: config, MaxRetries: -1, ReadTimeout: 20 * time.Second})
+			if client.Ping(t.Context()).Err() == nil {
+				n++
+			}
+			_ = client.Close()
+		}
+		return n
+	}
 
 	pay()
 	write(ca, old.File, next.File)
@@ -95,7 +116,10 @@ func TestMutualTLSFailsNoCallWhileTheCAIsRotated(t *testing.T) {
 	use(next)
 	restartInTurn()
 	write(ca, next.File)
+	require.Equal(t, len(all), admitOld(), "a server has reread its CA file, so the last restart is needless")
 	restartInTurn()
+	require.Zero(t, admitOld())
+	pay()
 }
 
 func TestMutualTLSVerifiesTheHostName(t *testing.T) {

@@ -120,11 +120,13 @@ func listKeys(w *World, s Step) (func() error, error) {
 // makes all of them log in again.
 func rotatePassword(w *World, s Step) (func() error, error) {
 	d := w.everyday
+	var all []*servers.Server
+	for _, n := range w.Nodes {
+		all = append(append(all, replicasOf(n)...), n.Server())
+	}
 	setUser := func(rule string) (err error) {
-		for _, n := range w.Nodes {
-			for _, server := range append(replicasOf(n), n.Server()) {
-				err = errors.Join(err, do(server, "ACL", "SETUSER", account, rule))
-			}
+		for _, server := range all {
+			err = errors.Join(err, do(server, "ACL", "SETUSER", account, rule))
 		}
 		return err
 	}
@@ -138,6 +140,11 @@ func rotatePassword(w *World, s Step) (func() error, error) {
 	w.AwaitCalm() // short-lived clients with the old password have ended
 	if err := setUser("<" + passwordAfter(old)); err != nil {
 		return nil, err
+	}
+	for _, server := range all {
+		if err := do(server, "AUTH", account, passwordAfter(old)); !strings.Contains(fmt.Sprint(err), "WRONGPASS") {
+			return nil, fmt.Errorf("%s does not refuse the old password: %v", server.Addr(), err)
+		}
 	}
 	return KillClients.Inject(w, s)
 }

@@ -3,6 +3,7 @@
 package command
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -44,14 +45,18 @@ func holdSurvivesRestart(t *testing.T, s *servers.Server, nodesFile string) bool
 
 func TestTheManualsDisabledDefaultUserKeepsHoldsAndAdmitsNobody(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, clitest.ReadFile(t, "../../../docs/setup.md"), disabledDefault)
-	s, nodesFile := hardened(t, disabledDefault, "", servers.WithAOF())
+	require.Regexp(t, `(?s)## Hardening.*services and readiness probes.*`+regexp.QuoteMeta(disabledDefault), clitest.ReadFile(t, "../../../docs/setup.md"))
+	s, nodesFile := hardened(t, disabledDefault+" --requirepass the-old-password", "", servers.WithAOF())
 	require.True(t, holdSurvivesRestart(t, s, nodesFile))
+
+	// The Compose and Kubernetes files have such URLs.
+	_, errs := clitest.Execute(t, cli.ExitFailed, "ready", "--nodes-file", clitest.TempFile(t, "redis://:the-old-password@"+s.Addr()))
+	require.Contains(t, errs, "WRONGPASS")
 
 	stranger := redis.NewClient(&redis.Options{Addr: s.Addr()})
 	defer stranger.Close()
 	require.ErrorContains(t, stranger.Del(t.Context(), "lock:billing").Err(), "NOAUTH")
-	for _, password := range []string{"", "the-admins-password", rig.LeastPassword} {
+	for _, password := range []string{"", "the-old-password", "the-admins-password", rig.LeastPassword} {
 		require.ErrorContains(t, s.Client().Do(t.Context(), "auth", "default", password).Err(), "WRONGPASS")
 	}
 }
