@@ -127,7 +127,14 @@ func TestTheAccountNamesEveryServerThatFailed(t *testing.T) {
 		r.RequireExit(cli.ExitIncomplete, "node 1 has restarted", "--allow-outage")
 		require.Equal(t, []string{g.ports[4], g.ports[0]}, g.stops(), "two-nodes would have taken a majority")
 		require.Contains(t, files.accounts()[0].Faults, fault{Kind: "restarted", Scope: "server", Nodes: []int{1}, Unplanned: true})
-		files.requireBesideTheVerdict(r, "more has failed than was planned (restarted: node 1)")
+		files.requireBesideTheVerdict(r, "a fault outside the plan (restarted: node 1)")
+	})
+	t.Run("both commands fail, after a crash of two servers", func(t *testing.T) {
+		t.Parallel()
+		g, files := newTeam(t, 5), newFiles(t)
+		g.drill("one-node"+files.flags(), "; "+g.script()+" stop "+g.ports[0]+"; false", "--start-cmd", "false {port}").RequireExit(cli.ExitIncomplete)
+		require.Equal(timing.Sensitive(t), []fault{{Kind: "stopped", Scope: "server", Nodes: []int{5}},
+			{Kind: "unreachable", Scope: "server", Nodes: []int{1}, Unplanned: true}}, files.accounts()[0].Faults)
 	})
 	t.Run("a pause", func(t *testing.T) {
 		t.Parallel()

@@ -81,7 +81,7 @@ func (s clusterSite) requireFailover(slot int, old *servers.Member, state, inWor
 	require.Len(timing.Sensitive(s.t), faults, 1)
 	require.Equal(s.t, masters{OldMaster: old.Addr(), NewMaster: promoted, OldMasterState: state}, faults[0].masters)
 	page := clitest.ReadFile(s.t, s.files.page)
-	require.Contains(s.t, page, fmt.Sprintf("from %s, which %s, to %s", old.Addr(), inWords, promoted))
+	require.Contains(s.t, page, fmt.Sprintf("from %s (%s) to %s", old.Addr(), inWords, promoted))
 	require.NotRegexp(s.t, "redis-cli|systemctl", page+clitest.ReadFile(s.t, s.files.json), "a command may have a password")
 }
 
@@ -106,7 +106,7 @@ func TestAPlannedFailoverInAClusterCostsAServiceNothing(t *testing.T) {
 			} else {
 				drill()
 			}
-			c.requireFailover(lastSlot, old, "running", "kept its process")
+			c.requireFailover(lastSlot, old, "running", "still running")
 			require.Equal(timing.Sensitive(t), "continued", c.files.accounts()[0].Services.Locking)
 		})
 	}
@@ -125,11 +125,11 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	r.RequireExit(cli.ExitOK)
 	s.requireVotes()
 
-	c.requireFailover(lastSlot, old, "restarted", "has restarted")
+	c.requireFailover(lastSlot, old, "restarted", "restarted")
 	got := c.files.accounts()[0].Services
 	require.Equal(timing.Sensitive(t), "stalled", got.Locking)
 	require.Contains(timing.Sensitive(t), got.Refusal, "cluster-require-full-coverage")
-	c.files.requireBesideTheVerdict(r, "because the nodes refused", "cluster-require-full-coverage is yes")
+	c.files.requireBesideTheVerdict(r, "was refused by node", "cluster-require-full-coverage is yes")
 
 	// Following the advice ends it.
 	doctor := func() string {
@@ -153,7 +153,7 @@ func TestAFailoverInAClusterWithOneVoteIsOnTheServicesShard(t *testing.T) {
 	r := c.paste("cluster failover", "--prefix "+prefix)
 	r.RequireExit(cli.ExitOK)
 	s.requireVotes()
-	c.requireFailover(slot, old, "running", "kept its process")
+	c.requireFailover(slot, old, "running", "still running")
 
 	got := c.files.accounts()[0].Services
 	require.Equal(t, "stalled", got.Locking)
@@ -172,13 +172,28 @@ func TestFailoversThatGoWrongInACluster(t *testing.T) {
 		RequireExit(cli.ExitIncomplete, "has no other master", "You should send CLUSTER FAILOVER to a replica")
 	require.True(t, c.files.accounts()[0].Faults[0].Unconfirmed)
 
-	// 2. The command leaves the old master dead.
-	r := c.paste("cluster failover", "--failover-cmd 'systemctl stop redis-server@{port}'")
+	// 2. The crash is too short for a failover. To kill the master now would lose its data.
+	clitest.WriteScript(t, filepath.Join(c.dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n")
+	r := c.paste("KILL", "--cmd-timeout 4s")
+	c.playSystemd("kill -s STOP", old, old.Freeze)
+	c.playSystemd("kill -s CONT", old, old.Thaw)
+	r.RequireExit(cli.ExitIncomplete, "has no other master")
+
+	// 3. A supervisor restarts the master before the cluster has missed it.
+	r = c.paste("cluster failover", "--cmd-timeout 4s --failover-cmd 'systemctl restart redis-server@{port}'")
+	c.playSystemd("restart", old, old.Restart)
+	r.RequireExit(cli.ExitIncomplete, "has no other master")
+	require.Equal(timing.Sensitive(t), []fault{{Kind: "failed over", Scope: "server", Nodes: []int{3}, Unconfirmed: true},
+		{Kind: "restarted", Scope: "server", Nodes: []int{3}, Unplanned: true}}, c.files.accounts()[0].Faults)
+	c.AwaitWhole()
+
+	// 4. The command leaves the old master dead.
+	r = c.paste("cluster failover", "--failover-cmd 'systemctl stop redis-server@{port}'")
 	c.playSystemd("stop", old, func() { old.Kill(); replica.Failover(servers.Force) })
 	r.RequireExit(cli.ExitOK)
-	c.requireFailover(lastSlot, old, "silent", "does not answer")
+	c.requireFailover(lastSlot, old, "silent", "not answering")
 	c.files.requireBesideTheVerdict(r, "the old master "+old.Addr()+" does not answer")
 
-	// 3. So the shard has no replica now.
-	c.paste("cluster failover", "").RequireExit(cli.ExitIncomplete, "cannot find a replica of node 3")
+	// 5. So the shard has no replica now.
+	c.paste("KILL", "").RequireExit(cli.ExitIncomplete, "cannot find a replica of node 3")
 }

@@ -28,7 +28,7 @@ type playedFault struct {
 	// Unconfirmed says that the user's command has failed or was interrupted, so the node may not
 	// have had the fault.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
-	Unplanned   bool `json:"unplanned,omitempty"` // the drill ran no command for these nodes
+	Unplanned   bool `json:"unplanned,omitempty"` // the servers or the clients have shown it
 	*masters         // of a failover of one of the user's nodes
 }
 
@@ -51,7 +51,7 @@ const (
 // unless they were measured.
 type impact struct {
 	Locking     locking  `json:"locking"`
-	Refusal     string   `json:"refusal,omitempty"`              // why the nodes refused a quorum, if they did
+	Refusal     string   `json:"refusal,omitempty"`              // a node and its reason, if a quorum was refused
 	LongestWait *seconds `json:"longest_wait_seconds,omitempty"` // for a quorum
 	Recovery    *seconds `json:"recovery_seconds,omitempty"`     // until all nodes voted again
 
@@ -83,14 +83,15 @@ func (s *scenarioRun) account(h *redlocktest.History, addresses []string) accoun
 	if h != nil {
 		records = h.Records()
 	}
-	s.lookAtServers()
+	s.lookAtServers(nil)
 	o, real := s.nodes.(*userNodes)
 	var attempted []playedFault
 	for i := len(records) - 1; s.unconfirmed && i >= 0; i-- { // no fault follows an unconfirmed one
 		if records[i].Kind != redlocktest.Fault {
 			continue
 		}
-		if !real || !o.log.confirms(slices.Index(addresses, records[i].Node)) {
+		node := slices.Index(addresses, records[i].Node)
+		if confirmed := real && (o.log.confirms(node) || s.stopped[node] && o.log.silent[node]); !confirmed {
 			attempted = faultsIn(records[i:i+1], addresses)
 			attempted[0].Unconfirmed = true
 			records = slices.Concat(records[:i], records[i+1:])
@@ -99,7 +100,7 @@ func (s *scenarioRun) account(h *redlocktest.History, addresses []string) accoun
 	}
 	faults := append(faultsIn(records, addresses), attempted...)
 	if real {
-		faults = addUnreachable(o.addChanges(context.WithoutCancel(s.ctx), faults), records, addresses)
+		faults = addUnreachable(o.addChanges(context.WithoutCancel(s.ctx), faults, s.stopped), records, addresses)
 	}
 	return account{faults, s.impactOnServices(faults)}
 }
@@ -197,8 +198,8 @@ func (m *masters) describe() string {
 	if m.OldFate == masterHidden {
 		return "to another process at the same address " + m.New
 	}
-	fate := map[masterFate]string{masterRunning: "kept its process", masterRestarted: "has restarted", masterSilent: "does not answer"}
-	return fmt.Sprintf("from %s, which %s, to %s", m.Old, fate[m.OldFate], m.New)
+	fate := map[masterFate]string{masterRunning: "still running", masterRestarted: "restarted", masterSilent: "not answering"}
+	return fmt.Sprintf("from %s (%s) to %s", m.Old, fate[m.OldFate], m.New)
 }
 
 func (i *impact) lockingText() string {
@@ -208,7 +209,10 @@ func (i *impact) lockingText() string {
 	case lockingContinued:
 		return fmt.Sprintf("yes, with waits of at most %.0f ms", 1000*float64(*i.LongestWait))
 	case lockingStalled:
-		return "NO, not for " + i.stallText()
+		return "NO, it waited for " + i.stallText()
+	}
+	if i.LongestWait != nil { // an outage may have been beginning
+		return fmt.Sprintf("not known; while the drill watched, it waited at most %.0f ms", 1000*float64(*i.LongestWait))
 	}
 	return "not measured"
 }
@@ -221,7 +225,7 @@ func (i *impact) stallText() string {
 		text = "at least " + text
 	}
 	if i.Refusal != "" {
-		text += ", because the nodes refused: " + i.Refusal
+		text += ", and was refused by " + i.Refusal
 	}
 	return text
 }
@@ -233,7 +237,7 @@ func (i *impact) recoveryText() string {
 	case i.Recovery != nil:
 		return fmt.Sprintf("all nodes voted for it again after %v", *i.Recovery)
 	case i.LongestWait != nil:
-		return "NOT before the drill ended"
+		return "NOT while the drill watched"
 	}
 	return "not measured"
 }

@@ -106,7 +106,7 @@ func TestTheWatchTellsRefusalsFromASlowMachine(t *testing.T) {
 		locking locking
 		refusal string
 	}{
-		"refusals":   {states: []redlock.NodeStats{voting, refusing, voting}, locking: lockingStalled, refusal: refusing.NoVote},
+		"refusals":   {states: []redlock.NodeStats{voting, refusing, voting}, locking: lockingStalled, refusal: "node 1: the cluster is down"},
 		"silence":    {states: []redlock.NodeStats{voting, silent, voting}, locking: lockingContinued},
 		"a new pool": {states: []redlock.NodeStats{refusing, voting}, locking: lockingContinued},
 	} {

@@ -94,8 +94,8 @@ func expand(ctx context.Context, text string, o *userNodes, i int) (string, erro
 		"{replica-host}", replicaHost, "{replica-port}", replicaPort).Replace(text), nil
 }
 
-// run runs a command for node i, and returns its output without passwords. If it fails, the error
-// has that output. If the drill is interrupted, run still waits for the command.
+// run runs a command for node i, and returns the summary of its output. If it fails, the error
+// ends with that. If the drill is interrupted, run still waits for the command.
 func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) (output string, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
@@ -124,5 +124,5 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("not done after %v (see --cmd-timeout)", c.timeout)
 	}
-	return "", fmt.Errorf("%s for node %d: %w: %s", flag, i+1, err, output)
+	return "", fmt.Errorf("%s for node %d: %w%s", flag, i+1, err, output)
 }

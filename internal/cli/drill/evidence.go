@@ -102,7 +102,7 @@ func (e *evidence) addPace(p *pace) {
 		e.Services.Text += "; the drill waits for their votes before and after each fault"
 		e.Services.StandIn = "a client of the drill stands in for your services, with their stored settings, also if none is running"
 		e.NotCovered = append(e.NotCovered, "services with other key prefixes: they get only --settle, and idle ones need redlock ready afterwards",
-			"your services' own calls and held locks: the stand-in only tries new locks")
+			"your services' own calls and held locks: the stand-in only takes a test lock")
 	case v.kind == bestEffortServices: // these need no vote
 		e.warn("with best effort, the servers do not show which nodes your services use: if only some of these, a drill of a minority can stop their locks")
 	case v.hasStoredSettings():
@@ -125,7 +125,7 @@ func (e *evidence) addSurvivors(nodes []int) {
 func (e *evidence) addAccount(name string, a account) {
 	for _, f := range a.Faults {
 		if f.Unplanned {
-			e.warn("in %s, more has failed than was planned (%v): check whether your commands reach other servers", name, f)
+			e.warn("in %s, there was a fault outside the plan (%v): check whether your commands did that", name, f)
 		}
 		if f.masters != nil && f.OldFate == masterSilent {
 			e.warn("the old master %s does not answer: unless it has been replaced, start it again", f.Old)

@@ -16,7 +16,7 @@ import (
 // These faults reach all clients of a server.
 const (
 	nodeStopped = "stopped"
-	restarted   = "restarted"   // without a command for that node
+	restarted   = "restarted"   // outside the plan
 	unreachable = "unreachable" // the same, and it has kept its process
 	clockSet    = "clock set"
 	// failedOver lasts until the new master votes: a lock may live on the old master for a while,

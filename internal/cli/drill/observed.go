@@ -10,31 +10,28 @@ import (
 
 // The faults that the user's servers and the drill's clients have shown, beyond the recorded ones.
 
-// addChanges adds the masters to the planned failover among the faults, and appends the restarts
-// and failovers that were not planned.
-func (o *userNodes) addChanges(ctx context.Context, faults []playedFault) []playedFault {
+// addChanges adds the masters to the planned failover among the faults. It appends the restarts and
+// failovers that were not planned, and the nodes that are silent without having been stopped.
+func (o *userNodes) addChanges(ctx context.Context, faults []playedFault, stopped map[int]bool) []playedFault {
 	planned := slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == failedOver })
 	for _, c := range o.log.changes {
 		switch {
 		case c.planned && planned >= 0:
 			faults[planned].masters = o.mastersOf(ctx, c)
 		case c.planned:
-		case o.kindOf(c) == failedOver:
+		case c.kind == failedOver:
 			faults = append(faults, playedFault{Kind: failedOver, Scope: serverScope, Nodes: []int{c.node + 1},
 				Unplanned: true, masters: o.mastersOf(ctx, c)})
 		default:
 			faults = addUnplanned(faults, restarted, c.node+1)
 		}
 	}
-	return faults
-}
-
-// kindOf returns failedOver if a cluster or Sentinels name another address, and else restarted.
-func (o *userNodes) kindOf(c serverChange) string {
-	if o.follows(c.node) && c.from.addr != c.to.addr {
-		return failedOver
+	for i := range o.Len() {
+		if o.log.silent[i] && !stopped[i] {
+			faults = addUnplanned(faults, unreachable, i+1)
+		}
 	}
-	return restarted
+	return faults
 }
 
 func (o *userNodes) mastersOf(ctx context.Context, c serverChange) *masters {

@@ -1,26 +1,48 @@
 package drill
 
 import (
+	"errors"
 	"io"
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// The output of the user's commands goes into errors, and so into the page and the JSON.
+// The output of the user's commands may have passwords, and not all can be recognised. So it ends
+// the line of an error on the terminal, and stays out of the files, which are made to be passed on.
 
-// secretPattern matches the usual ways to give a program a password, which is the last group: in a
-// URL, after a flag, and as the value of a variable or a parameter.
-var secretPattern = regexp.MustCompile(`://(?:[^:/@\s]*:)?([^/\s]+)@|` +
-	`(?:(?:^|\s)(?:-a|sshpass -p|--[a-z-]*(?:pass|password|secret|token))\s+|` +
-	`(?i:pass|passwd|password|_pwd?|auth|secret|token|_key)=)` +
-	`(?:'([^']*)'|"([^"]*)"|([^\s'";&|]+))`)
+const outputIntro = "; it printed: "
 
-// secretVariable matches the name of an environment variable whose whole value is secret.
-var secretVariable = regexp.MustCompile(`(?i)(pass|passwd|password|_pwd?|auth|secret|token|_key)$`)
+var outputInError = regexp.MustCompile(outputIntro + ".*")
+
+// withoutOutput returns err without the output of commands.
+func withoutOutput(err error) error {
+	return errors.New(outputInError.ReplaceAllString(err.Error(), ""))
+}
+
+const (
+	secretName  = `(?i:pass|passwd|password|_pwd|\bpw|_pw|auth|secret|token|_key)`
+	secretValue = `(?:'([^'\n]*)'|"([^"\n]*)"|([^\s'";&|]+))`
+)
+
+var (
+	// secretPatterns match the usual ways to give a program a password. Their groups have it.
+	secretPatterns = []*regexp.Regexp{
+		regexp.MustCompile(`://[^:/@\s]*:([^/\s]+)@|rediss?://([^:/@\s]+)@`),
+		regexp.MustCompile(secretName + `"?[=:] ?` + secretValue),
+		regexp.MustCompile(`(?:--[a-z-]*` + secretName + `|\b(?:AUTH|masterauth|requirepass|auth-pass|Bearer|Basic)) +` + secretValue),
+		regexp.MustCompile(`(?:-cli\b.*? -a +|sshpass -p *| (?:-u|--user) +[\w.@-]+:)` + secretValue),
+	}
+	secretVariable = regexp.MustCompile(secretName + `$`)
+	// noSecret matches values that would hide ordinary words, such as that of USE_AUTH=1.
+	noSecret = regexp.MustCompile(`^(?i:.?.?|true|false|yes|off|failed:?|//.*)$`)
+	// shellTrace matches a command as set -x prints it.
+	shellTrace = regexp.MustCompile(`(?m)^\++ .*`)
+)
 
 // secretsOf returns what may be a password in the environment, in a command or in its output.
 func secretsOf(command, output string) (secrets []string) {
@@ -31,28 +53,28 @@ func secretsOf(command, output string) (secrets []string) {
 			secrets = append(secrets, value)
 		}
 	}
-	for _, text := range texts {
-		for _, found := range secretPattern.FindAllStringSubmatch(text, -1) {
+	for _, pattern := range secretPatterns {
+		for _, found := range pattern.FindAllStringSubmatch(strings.Join(texts, "\n"), -1) {
 			secret := strings.Join(found[1:], "") // only one group has matched
 			decoded, _ := url.PathUnescape(secret)
 			secrets = append(secrets, secret, decoded)
 		}
 	}
-	return secrets
+	return slices.DeleteFunc(secrets, noSecret.MatchString)
 }
 
-// summarizeOutput returns the end of a command's output on one line, without passwords. redact
-// hides those of the nodes.
+// summarizeOutput returns the end of a command's output as the end of an error's line, without
+// passwords. redact hides those of the nodes.
 func summarizeOutput(command string, output *os.File, redact func(string) string) string {
 	// Hide before cutting, or the cut could leave the end of a password.
 	const read, shown = 16 << 10, 2000
 	size, _ := output.Seek(0, io.SeekEnd)
 	end, _ := io.ReadAll(io.NewSectionReader(output, max(0, size-read), read))
 	text := redact(string(end))
-	text = reason.Hide(text, secretsOf(command, text)...)
+	text = reason.Hide(shellTrace.ReplaceAllString(text, ""), secretsOf(command, text)...)
 	text = strings.TrimSpace(strings.ToValidUTF8(text[max(0, len(text)-shown):], "?"))
 	if text == "" {
-		return "no output"
+		return outputIntro + "nothing"
 	}
-	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
+	return outputIntro + strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
 }

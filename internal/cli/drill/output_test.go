@@ -13,7 +13,7 @@ func summarize(t *testing.T, command, output string) string {
 	f, err := os.Open(clitest.TempFile(t, output))
 	require.NoError(t, err)
 	defer f.Close()
-	return summarizeOutput(command, f, func(text string) string { return text })
+	return strings.TrimPrefix(summarizeOutput(command, f, func(text string) string { return text }), outputIntro)
 }
 
 func TestACommandsOutputHasNoPassword(t *testing.T) {
@@ -28,19 +28,28 @@ func TestACommandsOutputHasNoPassword(t *testing.T) {
 		"a URL":            {command: "redis-cli -u redis://admin:s3%40cret@x", secret: "s3@cret"},
 		"an assignment":    {command: "REDISCLI_AUTH=s3cret redis-cli", secret: "s3cret"},
 		"sshpass":          {command: "sshpass -p s3cret ssh x", secret: "s3cret"},
+		"curl":             {command: "curl -u admin:s3cret x", secret: "s3cret"},
+		"a header":         {command: `curl -H "Authorization: Bearer s3cret" x`, secret: "s3cret"},
+		"a setting":        {command: "redis-cli config set masterauth s3cret", secret: "s3cret"},
+		"JSON":             {command: `curl -d '{"password":"s3cret"}' x`, secret: "s3cret"},
 		"the environment":  {command: "redis-cli", secret: "fromCliEnv"},
 		"any variable":     {command: `redis-cli -a "$ADMIN"`, secret: "from a variable"},
 		"a variable's URL": {command: "./failover.sh", secret: "fromEnvURL"},
 	} {
 		require.Equal(t, "ERR '***' is wrong", summarize(t, c.command, "ERR '"+c.secret+"' is wrong"), name)
 	}
-	require.Equal(t, "+ redis-cli -a *** ping | NOAUTH", summarize(t, "./failover.sh", "+ redis-cli -a s3cret ping\nNOAUTH"), "a script's trace")
-	require.NotContains(t, summarize(t, "x -a s3cret-value", "s3cret-value"+strings.Repeat(".", 1994)), "value", "at the cut")
+	require.Equal(t, "NOAUTH", summarize(t, "./failover.sh", "+ login s3cret\nNOAUTH"), "a script's trace")
+	require.Equal(t, "password: ***", summarize(t, "./failover.sh", "password: s3cret"))
+	require.NotContains(t, summarize(t, "redis-cli -a s3cret-value", "s3cret-value"+strings.Repeat(".", 1994)), "value", "at the cut")
 }
 
 func TestACommandsOutputKeepsWhatIsNoPassword(t *testing.T) {
-	const command = "ssh -p 22 10.0.0.1 sudo systemctl stop redis"
+	t.Setenv("DOCKER_HOST", "ssh://deploy@db1")
+	t.Setenv("USE_AUTH", "1")
+	const command = "ssh -p 22 10.0.0.1 sudo docker start -a redis-1; redis-cli -u redis://10.0.0.1 ping"
 	for _, output := range []string{
+		"user deploy: no such container redis-1",
+		"Could not connect to redis://10.0.0.1",
 		"sudo: a password is required",
 		"ssh: connect to host 10.0.0.1 port 22: Connection refused",
 		"NOAUTH Authentication required.",
@@ -49,5 +58,5 @@ func TestACommandsOutputKeepsWhatIsNoPassword(t *testing.T) {
 	} {
 		require.Equal(t, output, summarize(t, command, output))
 	}
-	require.Equal(t, "no output", summarize(t, command, " \n"))
+	require.Equal(t, "nothing", summarize(t, command, " \n"))
 }

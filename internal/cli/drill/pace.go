@@ -24,7 +24,7 @@ type pace struct {
 	recovering bool      // the services' votes have not been seen since
 	lastFault  time.Time // when the last step with such a fault was over
 	noVotes    error     // why the votes have not come back; the drill waits for them only once
-	unplanned  error     // names a server that has restarted or failed over without a command
+	unplanned  error     // names a server that has restarted or failed over outside the plan
 }
 
 // noteFault must be called before a server is stopped or failed over.
@@ -89,25 +89,25 @@ func (s *scenarioRun) beforeFault() error {
 	return s.awaitServices()
 }
 
-// checkNothingUnplanned returns an error once a server has restarted or failed over without a
-// command for it. If the user's commands did that, the next fault may be an outage.
+// checkNothingUnplanned returns an error once a server has restarted or failed over outside the
+// plan. If the user's commands did that, the next fault may be an outage.
 func (s *scenarioRun) checkNothingUnplanned() error {
-	if s.lookAtServers(); s.pace.unplanned == nil || s.pace.allowOutage {
+	if s.lookAtServers(s.stopped); s.pace.unplanned == nil || s.pace.allowOutage {
 		return nil
 	}
 	return fmt.Errorf("%w: the drill causes no further fault without --allow-outage", s.pace.unplanned)
 }
 
 // lookAtServers notes which of the user's servers have changed, also after an interrupt.
-func (s *scenarioRun) lookAtServers() {
+func (s *scenarioRun) lookAtServers(skipped map[int]bool) {
 	o, real := s.nodes.(*userNodes)
 	if !real {
 		return
 	}
-	o.log.look(context.WithoutCancel(s.ctx), s.stopped)
+	o.log.look(context.WithoutCancel(s.ctx), skipped)
 	for _, c := range o.log.changes {
 		if !c.planned && s.pace.unplanned == nil {
-			s.pace.unplanned = fmt.Errorf("node %d has %s, although the drill ran no command for it", c.node+1, o.kindOf(c))
+			s.pace.unplanned = fmt.Errorf("node %d has %s, which the drill had not planned", c.node+1, c.kind)
 		}
 	}
 }

@@ -10,14 +10,14 @@ import (
 // What a drill finds out about the user's nodes before its first fault.
 
 // prepare checks that the scenarios can run on the user's nodes, and surveys these. It returns
-// the scenarios with their stand-ins.
+// the scenarios with their substitutes.
 func (o *drillOptions) prepare(ctx context.Context, line *timeline, list cli.NodeList, chosen []scenario, all bool) ([]scenario, error) {
 	probe, err := openUserNodes(ctx, list, keyspace{Guard: o.ttl}, o.commands, o.pace.allowOutage)
 	if err != nil {
 		return nil, err
 	}
 	defer probe.Close()
-	chosen = withStandIns(chosen, probe.Len())
+	chosen = withSubstitutes(chosen, probe.Len())
 	if _, err := o.possible(chosen, probe, all); err != nil { // wrong arguments wait for no node
 		return nil, err
 	}
@@ -33,12 +33,12 @@ func (o *drillOptions) prepare(ctx context.Context, line *timeline, list cli.Nod
 
 // possible returns the scenarios that can run. It returns an error if one that the user has named
 // cannot, because a pipeline must not take that for a success. With "all", one is enough. A
-// stand-in counts for its scenario.
+// substitute counts for its scenario.
 func (o *drillOptions) possible(chosen []scenario, f *userNodes, all bool) (can []scenario, _ error) {
 	for _, sc := range chosen {
 		switch why := o.skipReason(sc, f); {
-		case why != "" && !all && !sc.needsStandIn(f.Len()):
-			return nil, cli.Usagef("%s: %s", cmp.Or(sc.standsInFor, sc.name), why)
+		case why != "" && !all && !sc.needsSubstitute(f.Len()):
+			return nil, cli.Usagef("%s: %s", cmp.Or(sc.substituteFor, sc.name), why)
 		case why != "":
 		case sc.disturbsServers() && !hasShell():
 			return nil, cli.Usagef("%s: the drill runs your commands with sh, which is not in PATH: "+

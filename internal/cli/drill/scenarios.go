@@ -16,8 +16,8 @@ type scenario struct {
 	name, text    string
 	needs         []capability
 	singleNode    bool            // one node is enough
-	standIn       string          // the scenario to play instead where only one node may fail
-	standsInFor   string          // set by withStandIns
+	substitute    string          // the scenario to play instead where only one node may fail
+	substituteFor string          // set by withSubstitutes
 	pausesProcess bool            // it pauses a process with SIGSTOP
 	restartsMost  bool            // it restarts a majority, together or in turn
 	maxStopped    func(n int) int // how many of n nodes it stops at the same time; nil: none
@@ -49,7 +49,7 @@ var scenarios = []scenario{
 	{name: "one-node", text: "one node is stopped while a lock is held, and started again", needs: []capability{canStop}, maxStopped: one,
 		estimate: ttls(5), run: withContender(stopNodes(one))},
 	{name: "two-nodes", text: "two of five nodes, or the largest minority of more, are stopped while a lock is held", needs: []capability{canStop}, maxStopped: minorityOf,
-		standIn: "one-node", estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
+		substitute: "one-node", estimate: ttls(5), run: withContender(stopNodes(minorityOf))},
 	{name: "majority", text: "a majority is stopped: the lock is lost by its deadline, and nobody gets it until the nodes are back",
 		needs: []capability{canStop, canOutage}, restartsMost: true, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
 	{name: "restart", text: "a majority is stopped and restarted, and may forget a lock: no other client may get the lock with their votes",
@@ -138,16 +138,16 @@ func isNamed(name string) func(scenario) bool {
 	return func(sc scenario) bool { return sc.name == name }
 }
 
-// needsStandIn returns whether the scenario's name would claim too much on n nodes.
-func (sc scenario) needsStandIn(n int) bool { return sc.standIn != "" && minorityOf(n) < 2 }
+// needsSubstitute returns whether the scenario's name would claim too much on n nodes.
+func (sc scenario) needsSubstitute(n int) bool { return sc.substitute != "" && minorityOf(n) < 2 }
 
-// withStandIns puts a stand-in before each scenario that needs one on n nodes, unless the user has
-// chosen that, too.
-func withStandIns(chosen []scenario, n int) (all []scenario) {
+// withSubstitutes puts a substitute before each scenario that needs one on n nodes, unless the
+// user has chosen that, too.
+func withSubstitutes(chosen []scenario, n int) (all []scenario) {
 	for _, sc := range chosen {
-		if sc.needsStandIn(n) && !slices.ContainsFunc(chosen, isNamed(sc.standIn)) {
-			other := scenarios[slices.IndexFunc(scenarios, isNamed(sc.standIn))]
-			other.standsInFor = sc.name
+		if sc.needsSubstitute(n) && !slices.ContainsFunc(chosen, isNamed(sc.substitute)) {
+			other := scenarios[slices.IndexFunc(scenarios, isNamed(sc.substitute))]
+			other.substituteFor = sc.name
 			all = append(all, other)
 		}
 		all = append(all, sc)
@@ -168,8 +168,8 @@ func (sc scenario) skipReason(f nodeSet) string {
 		}
 	}
 	switch {
-	case f.Len() >= 3 && sc.needsStandIn(f.Len()):
-		return fmt.Sprintf("%d nodes tolerate only one failure, which is the scenario %s", f.Len(), sc.standIn)
+	case f.Len() >= 3 && sc.needsSubstitute(f.Len()):
+		return fmt.Sprintf("%d nodes tolerate only one failure, which is the scenario %s", f.Len(), sc.substitute)
 	case f.Len() >= 3, f.Len() == 1 && sc.singleNode:
 	case f.Len() == 1 && f.Target(0).Slot.InCluster() && reasons == nil:
 		return "it needs three nodes at least: a cluster has them with votes=3 in its URL"

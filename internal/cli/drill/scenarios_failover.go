@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -110,8 +111,8 @@ func (s *scenarioRun) withStaleReplica(play contestedScenario) error {
 // failOver promotes a replica of node i. Client B reaches the new master at once. Client A stays
 // with the old master until that is demoted, shortly before the failover time ends.
 func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
-	if s.ctx.Err() != nil {
-		return began, s.ctx.Err()
+	if err := cmp.Or(s.checkNothingUnplanned(), s.ctx.Err()); err != nil {
+		return began, err
 	}
 	s.pace.noteFault()
 	s.step("fail over", "node %d: a replica becomes the master; it may not know client A's lock", i+1)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
@@ -19,50 +20,69 @@ import (
 
 // server is a process that a node has led to.
 type server struct {
-	run     string // its run ID
-	addr    string // its IP address and port, or its socket
-	tlsName string // the host name that its certificate was checked against, if any
+	run           string // its run ID
+	addr          string // its IP address and port, or its socket
+	tlsName       string // the host name that its certificate was checked against, if any
+	started, seen time.Time
 }
 
 // serverChange says that a node leads to another process than at the look before.
 type serverChange struct {
 	node     int
 	from, to server
-	planned  bool // the drill had run a command for this node
+	kind     string // restarted, or failedOver if a cluster or Sentinels name another server
+	planned  bool   // it is what the drill has run a command for
 }
 
 // serverLog has the changes of the user's servers during one scenario.
 type serverLog struct {
 	nodes    *cli.Nodes
 	last     []server     // by node; the zero value until it has answered
+	silent   map[int]bool // nodes that had answered, but not at the last look
 	expected map[int]bool // nodes whose next change is planned
 	changes  []serverChange
 }
 
 func newServerLog(nodes *cli.Nodes) *serverLog {
-	return &serverLog{nodes: nodes, last: make([]server, nodes.Len()), expected: map[int]bool{}}
+	return &serverLog{nodes: nodes, last: make([]server, nodes.Len()), silent: map[int]bool{}, expected: map[int]bool{}}
 }
 
-// look asks all nodes at once, except the stopped ones. A node that does not answer has not changed.
-func (l *serverLog) look(ctx context.Context, stopped map[int]bool) {
+// look asks all nodes at once, except the skipped ones.
+func (l *serverLog) look(ctx context.Context, skipped map[int]bool) {
 	now := make([]server, len(l.last))
 	var all sync.WaitGroup
 	for i := range now {
-		if !stopped[i] {
+		if !skipped[i] {
 			all.Go(func() { now[i] = identify(ctx, *l.nodes.Targets[i].Options) })
 		}
 	}
 	all.Wait()
 	for i, found := range now {
+		before := l.last[i]
+		l.silent[i] = before.run != "" && found.run == "" && !skipped[i]
 		if found.run == "" {
 			continue
 		}
-		if before := l.last[i]; before.run != "" && before.run != found.run {
-			l.changes = append(l.changes, serverChange{node: i, from: before, to: found, planned: l.expected[i]})
-			delete(l.expected, i)
+		if before.run != "" && before.run != found.run {
+			c := serverChange{node: i, from: before, to: found, kind: restarted, planned: l.expected[i]}
+			if l.masterHasRestarted(i, found) {
+				c.planned = false // the drill only fails such a node over
+			} else if l.nodes.Entry(i).Server == nil {
+				c.kind = failedOver
+			}
+			l.changes = append(l.changes, c)
+			l.expected[i] = l.expected[i] && !c.planned
 		}
 		l.last[i] = found
 	}
+}
+
+// masterHasRestarted returns whether now is the master of a cluster or of Sentinels from the last
+// look, in a new process. A replica that has taken over its address, as behind a proxy, is older.
+func (l *serverLog) masterHasRestarted(i int, now server) bool {
+	const uptimeError = 2 * time.Second
+	before := l.last[i]
+	return l.nodes.Entry(i).Server == nil && now.addr == before.addr && now.started.After(before.seen.Add(-uptimeError))
 }
 
 // confirms returns whether the command for node i has ended its server's process, or replaced it.
@@ -90,13 +110,15 @@ func identify(ctx context.Context, o redis.Options) server {
 	}
 	c := cli.PlainClient(o)
 	defer c.Close()
-	run := c.InfoMap(ctx, "server").Item("Server", "run_id")
-	if run == "" {
-		return server{}
-	}
+	info := c.InfoMap(ctx, "server")
 	mu.Lock()
 	defer mu.Unlock()
-	found.run = run
+	if found.run = info.Item("Server", "run_id"); found.run == "" {
+		return server{}
+	}
+	uptime, _ := strconv.Atoi(info.Item("Server", "uptime_in_seconds"))
+	found.seen = time.Now()
+	found.started = found.seen.Add(-time.Duration(uptime) * time.Second)
 	return found
 }
 

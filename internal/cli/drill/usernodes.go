@@ -147,8 +147,8 @@ func (o *userNodes) stop(i int) error {
 		o.runIDs[i] = id
 		return nil
 	}
-	return fmt.Errorf("--stop-cmd succeeded (%s), but node %d still answers at %s: check whether it stopped another server, or whether "+
-		"a supervisor has started the node again", output, i+1, o.Addr(i))
+	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
+		"a supervisor has started the node again%s", i+1, o.Addr(i), output)
 }
 
 func (o *userNodes) start(i int) error {
@@ -159,7 +159,7 @@ func (o *userNodes) start(i int) error {
 	}
 	var last error
 	if !poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
-		return fmt.Errorf("--start-cmd succeeded (%s), but node %d does not answer at %s: %v", output, i+1, o.Addr(i), last)
+		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v%s", i+1, o.Addr(i), last, output)
 	}
 	if id, _ := masterRunID(ctx, o.Clients[i]); id != "" && id == o.runIDs[i] {
 		o.survived = append(o.survived, i)
@@ -249,7 +249,7 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	ok := poll(ctx, stateInterval, o.commands.timeout, func() bool {
 		fresh := o.NewClient(i) // the old client stays connected to the old master
 		now, err := masterRunID(ctx, fresh)
-		if err != nil || now == before {
+		if err != nil || now == before || o.log.masterHasRestarted(i, identify(ctx, *o.Targets[i].Options)) {
 			_ = fresh.Close()
 			return false
 		}
@@ -260,8 +260,8 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	if ok || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return nil, fmt.Errorf("--failover-cmd succeeded (%s), but %v later node %d (%s) has no other master: check that the command promotes its replica",
-		output, o.commands.timeout, i+1, o.Addr(i))
+	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica%s",
+		o.commands.timeout, i+1, o.Addr(i), output)
 }
 
 // masterRunID returns the run id of the server that c reaches. It returns an error if that is not a

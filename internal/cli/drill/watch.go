@@ -3,6 +3,8 @@ package drill
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -78,9 +80,10 @@ func startWatch(ctx context.Context, pool watchedPool, spare int) *watch {
 
 // refusals returns the reason of each node that answers, but does not vote.
 func refusals(nodes []redlock.NodeStats) (why []string) {
-	for _, n := range nodes {
+	for i, n := range nodes {
 		if n.Connected && n.Down == "" && !n.Votes {
-			why = append(why, cli.NameFlags(n.NoVote))
+			cause, _, _ := strings.Cut(n.NoVote, ": no vote for another") // that time will have passed
+			why = append(why, fmt.Sprintf("node %d: %s", i+1, cli.NameFlags(cause)))
 		}
 	}
 	return why
