@@ -81,8 +81,10 @@ func (t *transaction) commit(caller context.Context) error {
 func (t *transaction) checkCommit(ctx, caller context.Context) error {
 	if caller.Err() != nil {
 		err := t.store.dialect.checkSavepoints(ctx, t.link.queryRow)
-		if err != nil && !errors.Is(err, errOpenSavepoint) && t.store.dialect.lacksAnswer(err) && !t.link.wasOpen() {
-			err = commitUnknown("the connection is broken, and the function of Tx may have ended the transaction")
+		// An SQLSTATE, even that of the idle limit, shows the state of the transaction.
+		if err != nil && !errors.Is(err, errOpenSavepoint) && sqlState(err) == "" && !t.link.wasOpen() {
+			err = commitUnknown("the connection is broken, so it is not committed unless the function of Tx has ended it: " +
+				t.explainIdle(err, err).Error())
 		}
 		if err != nil {
 			return withEndOf(caller, err)

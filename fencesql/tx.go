@@ -27,8 +27,8 @@ import (
 //     if ctx has ended or the lock is lost by then: later owners wait for the outcome. The
 //     exception is a savepoint, see below.
 //
-// After ErrCommitUnknown the transaction may be committed. After any other error it is not. See
-// IsConflict for when to call Tx again.
+// After ErrCommitUnknown the transaction may be committed. After any other error it is not,
+// provided that fn has kept the rules below. See IsConflict for when to call Tx again.
 //
 // Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled
 // back, is not fenced. Close all rows before fn returns, or the transaction can fail. A Tx inside

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -300,8 +301,24 @@ func TestAnInterruptedStatementHidesNoCommitOfAFunctionThatReturnsNil(t *testing
 
 		err = interruptAfter("SELECT 1")
 		require.EqualValues(t, 101, s.balance())
-		if s.driver == onPgx.driver {
-			require.Equal(t, rolledBack, outcomeOf(err), err)
+		require.Equal(t, s.driver != onPgx.driver, errors.Is(err, fencesql.ErrCommitUnknown), err)
+	})
+}
+
+func TestTheIdleLimitIsNamedAlsoAfterTheContextHasEnded(t *testing.T) {
+	onEach(t, []backend{onPgx, onPq, onBun, onWrapped, onNative}, func(t *testing.T, s *site) {
+		ctx, hangUp := context.WithCancel(s.own(resource))
+		defer hangUp()
+		err := s.newStore(s.db, fencesql.WithIdleLimit(time.Second)).Tx(ctx, func(ctx context.Context, tx txn) error {
+			defer hangUp()
+			require.NoError(t, add(1)(ctx, tx))
+			s.exec("UPDATE wallet SET cents = cents") // waits until the database has ended ours
+			return nil
+		})
+		require.EqualValues(t, 100, s.balance())
+		require.ErrorContains(t, err, "WithIdleLimit")
+		if s.driver == onPgx.driver || strings.Contains(err.Error(), "25P03") { // lib/pq drops that code
+			require.NotErrorIs(t, err, fencesql.ErrCommitUnknown)
 		}
 	})
 }
