@@ -127,7 +127,8 @@ var ErrRejected = errors.New("rejected by the bank")
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
 // It begins no payout after a minute, or after 20 failures in a row without ErrRejected. The error
-// names the last five failures. Each send gets 10 s: if you raise that, raise WithMaxHold, too.
+// names the last five failures. A failed payout backs off, and calls can return nil meanwhile.
+// Each send gets 10 s: if you raise that, raise the first back-off and WithMaxHold, too.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) (err error) {
 		var failed []error
@@ -161,10 +162,11 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 }
 
 // takeNext reads the payout that has been due longest, so none starves. It postpones the payout
-// before it is sent, so the back-off also follows a crash. The delay doubles from 10 s to 160 s.
+// before it is sent, so the back-off also follows a crash. The delay doubles from 15 s to 2 min.
+// If retry repeats it, that only delays a payout.
 func (t *Transfer) takeNext(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, `
-		UPDATE transfer SET attempts = attempts + 1, due = now() + interval '10 s' * 2 ^ LEAST(attempts, 4)
+		UPDATE transfer SET attempts = attempts + 1, due = now() + interval '15 s' * 2 ^ LEAST(attempts, 3)
 		WHERE key = (SELECT key FROM transfer WHERE target = 'bank' AND NOT sent AND due <= now() ORDER BY due LIMIT 1)
 		RETURNING key, source, target, cents`).Scan(&t.Key, &t.From, &t.To, &t.Cents)
 }
