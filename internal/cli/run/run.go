@@ -17,7 +17,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run --nonblock db:orders db:ledger -- ./backup.sh
   redlock run --permits 2 reboot -- ./reboot.sh
-  redlock run -E 0 --once 20h --max-hold 1h --wait-children bill -- ./bill`,
+  redlock run -E 0 --once 20h --max-hold 12h --wait-children bill -- ./bill`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
