@@ -5,8 +5,10 @@ package drill
 import (
 	"encoding/json"
 	"fmt"
+	"os/exec"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
@@ -146,6 +148,17 @@ func TestTheAccountNamesEveryServerThatFailed(t *testing.T) {
 	})
 }
 
+func TestNoFailoverFollowsAnUnplannedRestart(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t, 3)
+	r := g.drill("failover --failover 2s", "", "--failover-cmd", g.script()+" stop {port}")
+	hasBegun := func() bool { return g.stored(0, "lock:drill:3-4s-2s:") != nil } // and now waits for its votes
+	require.Eventually(t, hasBegun, clitest.Patience, 10*time.Millisecond)
+	require.NoError(t, exec.Command("sh", "-c", `"$0" stop "$1"; sleep 0.2; "$0" start "$1"`, g.script(), g.ports[0]).Run())
+	r.RequireExit(cli.ExitIncomplete, "node 1 has restarted")
+	require.Equal(t, g.ports[:1], g.stops())
+}
+
 func TestAStopCommandThatOnlyPausesIsNoCrash(t *testing.T) {
 	t.Parallel()
 	g, files := newTeam(t, 3), newFiles(t)
@@ -164,6 +177,7 @@ func TestAnInterruptedDrillDoesNotSayThatTheServicesCouldLock(t *testing.T) {
 	g.awaitStop()
 	r.Signal(syscall.SIGINT)
 	r.RequireExit(cli.ExitInterrupted)
+	require.Contains(timing.Sensitive(t), clitest.ReadFile(t, files.page), "not known; while the drill watched")
 	got := files.accounts()[0].Services
 	require.Equal(timing.Sensitive(t), "unknown", got.Locking)
 	require.Nil(t, got.Recovery)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -174,13 +175,13 @@ func TestFailoversThatGoWrongInACluster(t *testing.T) {
 
 	// 2. The crash is too short for a failover. To kill the master now would lose its data.
 	clitest.WriteScript(t, filepath.Join(c.dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n")
-	r := c.paste("KILL", "--cmd-timeout 4s")
+	r := c.paste("KILL", "--cmd-timeout 8s")
 	c.playSystemd("kill -s STOP", old, old.Freeze)
 	c.playSystemd("kill -s CONT", old, old.Thaw)
 	r.RequireExit(cli.ExitIncomplete, "has no other master")
 
 	// 3. A supervisor restarts the master before the cluster has missed it.
-	r = c.paste("cluster failover", "--cmd-timeout 4s --failover-cmd 'systemctl restart redis-server@{port}'")
+	r = c.paste("cluster failover", "--cmd-timeout 8s --failover-cmd 'systemctl restart redis-server@{port}'")
 	c.playSystemd("restart", old, old.Restart)
 	r.RequireExit(cli.ExitIncomplete, "has no other master")
 	require.Equal(timing.Sensitive(t), []fault{{Kind: "failed over", Scope: "server", Nodes: []int{3}, Unconfirmed: true},
@@ -196,4 +197,15 @@ func TestFailoversThatGoWrongInACluster(t *testing.T) {
 
 	// 5. So the shard has no replica now.
 	c.paste("KILL", "").RequireExit(cli.ExitIncomplete, "cannot find a replica of node 3")
+}
+
+func TestAnInterruptedCrashIsNoSurprise(t *testing.T) {
+	t.Parallel()
+	c := newClusterSite(t, 3)
+	old := c.Master(lastSlot)
+	r := c.paste("cluster failover", "--failover-cmd 'systemctl stop redis-server@{port}'")
+	c.playSystemd("stop", old, func() { old.Kill(); r.Signal(syscall.SIGINT) })
+	r.RequireExit(cli.ExitInterrupted)
+	c.files.requireBesideTheVerdict(r, "node 3 did not answer at the end of failover")
+	require.NotContains(timing.Sensitive(t), r.Stdout.String(), "NOT PLANNED")
 }

@@ -52,7 +52,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 
 	// 2. The stop command stops the node, but then fails.
 	r = g.drill("two-nodes", "; echo the password is hun%ter2 or hun%25ter2 >&2; exit 3")
-	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 4: exit status 3; it printed: the password is *** or ***")
+	r.RequireExit(cli.ExitIncomplete, `--stop-cmd for node 4: exit status 3; it printed "the password is *** or ***"`)
 	require.Equal(t, 5, g.answer())
 	require.Equal(t, []string{g.ports[4], g.ports[3]}, g.stops())
 
@@ -113,7 +113,7 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	g := newTeam(t, 5)
 	r := g.drill("one-node", "", "--start-cmd", "echo no unit redis-{node} >&2; exit 5")
 	r.RequireExit(cli.ExitIncomplete)
-	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5; it printed: no unit redis-5", g.ports[4]))
+	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5; it printed \"no unit redis-5\"", g.ports[4]))
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), "no unit"), r.Stderr.String())
 	require.Contains(t, r.Stdout.String(), "start it by hand")
 }
@@ -143,7 +143,7 @@ func TestACommandWithoutEffectIsReportedWithItsOutput(t *testing.T) {
 			t.Parallel()
 			g, files := newTeam(t, 3), newFiles(t)
 			r := g.drill("one-node"+files.flags(), "", flag, idle)
-			r.RequireExit(cli.ExitIncomplete, flag+" succeeded, but node 3", "it printed: nothing to do for 3 with ***")
+			r.RequireExit(cli.ExitIncomplete, flag+" succeeded, but node 3", `it printed "nothing to do for 3 with ***"`)
 			require.NotContains(t, r.Stdout.String()+r.Stderr.String(), "s3cret")
 			for _, path := range []string{files.page, files.json} {
 				require.Contains(t, clitest.ReadFile(t, path), flag+" succeeded, but node 3")

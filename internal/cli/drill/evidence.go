@@ -127,6 +127,9 @@ func (e *evidence) addAccount(name string, a account) {
 		if f.Unplanned {
 			e.warn("in %s, there was a fault outside the plan (%v): check whether your commands did that", name, f)
 		}
+		if f.Kind == unreachable && !f.Unplanned {
+			e.warn("node %d did not answer at the end of %s: if your command has stopped its server, start it again", f.Nodes[0], name)
+		}
 		if f.masters != nil && f.OldFate == masterSilent {
 			e.warn("the old master %s does not answer: unless it has been replaced, start it again", f.Old)
 		}

@@ -16,8 +16,8 @@ import (
 // These faults reach all clients of a server.
 const (
 	nodeStopped = "stopped"
-	restarted   = "restarted"   // outside the plan
-	unreachable = "unreachable" // the same, and it has kept its process
+	restarted   = "restarted"
+	unreachable = "unreachable" // dead, frozen or cut off
 	clockSet    = "clock set"
 	// failedOver lasts until the new master votes: a lock may live on the old master for a while,
 	// and be lost only then.

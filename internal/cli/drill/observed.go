@@ -27,7 +27,11 @@ func (o *userNodes) addChanges(ctx context.Context, faults []playedFault, stoppe
 		}
 	}
 	for i := range o.Len() {
-		if o.log.silent[i] && !stopped[i] {
+		switch {
+		case !o.log.silent[i] || stopped[i]:
+		case o.log.expected[i]: // as after a crash that no failover has followed yet
+			faults = append(faults, playedFault{Kind: unreachable, Scope: serverScope, Nodes: []int{i + 1}})
+		default:
 			faults = addUnplanned(faults, unreachable, i+1)
 		}
 	}
@@ -63,7 +67,7 @@ func addUnreachable(faults []playedFault, records []redlocktest.Record, addresse
 
 // addUnplanned adds a node, which is numbered from 1, to the unplanned fault of a kind.
 func addUnplanned(faults []playedFault, kind string, node int) []playedFault {
-	i := slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == kind })
+	i := slices.IndexFunc(faults, func(f playedFault) bool { return f.Kind == kind && f.Unplanned })
 	if i < 0 {
 		i, faults = len(faults), append(faults, playedFault{Kind: kind, Scope: serverScope, Unplanned: true})
 	}

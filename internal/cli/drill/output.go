@@ -15,7 +15,7 @@ import (
 // The output of the user's commands may have passwords, and not all can be recognised. So it ends
 // the line of an error on the terminal, and stays out of the files, which are made to be passed on.
 
-const outputIntro = "; it printed: "
+const outputIntro = "; it printed "
 
 var outputInError = regexp.MustCompile(outputIntro + ".*")
 
@@ -26,6 +26,7 @@ func withoutOutput(err error) error {
 
 const (
 	secretName  = `(?i:pass|passwd|password|_pwd|\bpw|_pw|auth|secret|token|_key)`
+	sameCommand = `(?:\\\n|[^\n;|&])*?\s` // the arguments up to a later one
 	secretValue = `(?:'([^'\n]*)'|"([^"\n]*)"|([^\s'";&|]+))`
 )
 
@@ -33,15 +34,16 @@ var (
 	// secretPatterns match the usual ways to give a program a password. Their groups have it.
 	secretPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`://[^:/@\s]*:([^/\s]+)@|rediss?://([^:/@\s]+)@`),
-		regexp.MustCompile(secretName + `"?[=:] ?` + secretValue),
+		regexp.MustCompile(secretName + `(?:=|": ?)` + secretValue),
+		regexp.MustCompile(`(?m)^ *\w*` + secretName + `: (\S+)$`),
 		regexp.MustCompile(`(?:--[a-z-]*` + secretName + `|\b(?:AUTH|masterauth|requirepass|auth-pass|Bearer|Basic)) +` + secretValue),
-		regexp.MustCompile(`(?:-cli\b.*? -a +|sshpass -p *| (?:-u|--user) +[\w.@-]+:)` + secretValue),
+		regexp.MustCompile(`(?:(?i:cli)\b` + sameCommand + `-a +|sshpass -p *|curl` + sameCommand + `(?:-u|--user) +[\w.@-]+:)` + secretValue),
 	}
 	secretVariable = regexp.MustCompile(secretName + `$`)
 	// noSecret matches values that would hide ordinary words, such as that of USE_AUTH=1.
 	noSecret = regexp.MustCompile(`^(?i:.?.?|true|false|yes|off|failed:?|//.*)$`)
-	// shellTrace matches a command as set -x prints it.
-	shellTrace = regexp.MustCompile(`(?m)^\++ .*`)
+	// shellTrace matches a command as set -x prints it. Its group ends before the arguments.
+	shellTrace = regexp.MustCompile(`(?m)^(\++ [\w./-]*).*`)
 )
 
 // secretsOf returns what may be a password in the environment, in a command or in its output.
@@ -71,10 +73,11 @@ func summarizeOutput(command string, output *os.File, redact func(string) string
 	size, _ := output.Seek(0, io.SeekEnd)
 	end, _ := io.ReadAll(io.NewSectionReader(output, max(0, size-read), read))
 	text := redact(string(end))
-	text = reason.Hide(shellTrace.ReplaceAllString(text, ""), secretsOf(command, text)...)
+	text = reason.Hide(shellTrace.ReplaceAllString(text, "$1 ..."), secretsOf(command, text)...)
 	text = strings.TrimSpace(strings.ToValidUTF8(text[max(0, len(text)-shown):], "?"))
 	if text == "" {
 		return outputIntro + "nothing"
 	}
-	return outputIntro + strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
+	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
+	return outputIntro + `"` + strings.Join(lines, " | ") + `"`
 }

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cluster"
 )
 
 // The user's commands can do less or more than they should. So the drill asks the servers which
@@ -23,6 +25,7 @@ type server struct {
 	run           string // its run ID
 	addr          string // its IP address and port, or its socket
 	tlsName       string // the host name that its certificate was checked against, if any
+	clusterID     string // outlasts a restart
 	started, seen time.Time
 }
 
@@ -78,11 +81,12 @@ func (l *serverLog) look(ctx context.Context, skipped map[int]bool) {
 }
 
 // masterHasRestarted returns whether now is the master of a cluster or of Sentinels from the last
-// look, in a new process. A replica that has taken over its address, as behind a proxy, is older.
+// look, in a new process. A replica that has taken over its identity, as behind a proxy, is older.
 func (l *serverLog) masterHasRestarted(i int, now server) bool {
 	const uptimeError = 2 * time.Second
 	before := l.last[i]
-	return l.nodes.Entry(i).Server == nil && now.addr == before.addr && now.started.After(before.seen.Add(-uptimeError))
+	isSame := now.addr == before.addr || now.clusterID != "" && now.clusterID == before.clusterID
+	return l.nodes.Entry(i).Server == nil && isSame && now.started.After(before.seen.Add(-uptimeError))
 }
 
 // confirms returns whether the command for node i has ended its server's process, or replaced it.
@@ -111,13 +115,17 @@ func identify(ctx context.Context, o redis.Options) server {
 	c := cli.PlainClient(o)
 	defer c.Close()
 	info := c.InfoMap(ctx, "server")
+	var view cluster.View
+	if cmp.Or(info.Item("Server", "redis_mode"), info.Item("Server", "server_mode")) == "cluster" {
+		view, _ = cluster.ParseView(c.ClusterNodes(ctx).Val())
+	}
 	mu.Lock()
 	defer mu.Unlock()
 	if found.run = info.Item("Server", "run_id"); found.run == "" {
 		return server{}
 	}
 	uptime, _ := strconv.Atoi(info.Item("Server", "uptime_in_seconds"))
-	found.seen = time.Now()
+	found.clusterID, found.seen = view.Self, time.Now()
 	found.started = found.seen.Add(-time.Duration(uptime) * time.Second)
 	return found
 }
