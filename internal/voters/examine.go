@@ -37,13 +37,7 @@ type Finding struct {
 	stamped bool // the stamp of its nonce is valid. Set by Judge
 }
 
-const (
-	fullCoverage = "cluster-require-full-coverage"
-
-	reasonNoInfo       = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")
-	reasonFullCoverage = reason.Text(fullCoverage + " is yes, so all shards refuse locks for a moment when any master crashes: " +
-		"set it to no, unless your other data needs it")
-)
+const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")
 
 // Examine looks at node i's server, given its replies to Inspection and, for a slot, the census
 // that has led to it. It changes no marker. It takes up to a few seconds, or until c breaks.
@@ -81,10 +75,6 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	}
 	if vs.Guard > 0 {
 		f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
-		coverage := redis.NewMapStringStringCmd(context.Background(), "config", "get", fullCoverage)
-		if f.server.Sharded && c.ExchangeBlocking(0, coverage) && coverage.Val()[fullCoverage] == "yes" {
-			f.Advise(reasonFullCoverage)
-		}
 	}
 	return f
 }

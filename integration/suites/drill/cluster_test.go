@@ -132,6 +132,17 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	require.Contains(timing.Sensitive(t), got.Refusal, "cluster-require-full-coverage")
 	c.files.requireBesideTheVerdict(r, "was refused by node", "cluster-require-full-coverage is yes")
 
+	// A user that may not read the setting is not refused, which ACL LOG would show.
+	for _, m := range c.All() {
+		require.NoError(t, m.Client().ACLSetUser(t.Context(), "service", "on", ">"+clusterPassword, "~*", "&*", "+@all", "-config").Err())
+	}
+	asService := strings.Replace(c.url, "://:", "://service:", 1)
+	out, _ := clitest.Execute(t, cli.ExitOK, "doctor", "--nodes-file", clitest.TempFile(t, asService))
+	require.NotContains(t, out, "advice")
+	for _, m := range c.All() {
+		require.Empty(t, m.Client().ACLLog(t.Context(), 1).Val())
+	}
+
 	// Following the advice ends it.
 	doctor := func() string {
 		out, _ := clitest.Execute(t, cli.ExitOK, "doctor", "--nodes-file", filepath.Join(c.dir, "nodes.txt"))

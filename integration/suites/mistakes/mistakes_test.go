@@ -171,7 +171,7 @@ func withSentinel(url string) func(*testing.T) (setup, func() setup) {
 // clusterServer names a cluster by a server that does not have the slot of {lock}.
 func clusterServer(tag string) func(*testing.T) (setup, func() setup) {
 	return func(t *testing.T) (setup, func() setup) {
-		c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3})
+		c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3}, servers.WithArgs("--cluster-require-full-coverage", "no"))
 		return setup{urls: c.Addrs()[:1], tag: tag}, use(c.URL(0))
 	}
 }

@@ -74,6 +74,7 @@ func (r *doctorRun) run(ctx context.Context) error {
 	if err != nil {
 		return cli.ExitWith(cli.ExitUsage, err)
 	}
+	r.nodes.AdviseOnCoverage(ctx, h)
 	r.wrapped(r.keyspace())
 	for i, n := range h.Nodes {
 		r.wrapped(fmt.Sprintf("node %d (%s): %s%s", i+1, n.Node, health(n), <-masters[i]))

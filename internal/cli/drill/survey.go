@@ -55,6 +55,7 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	if err != nil {
 		return err
 	}
+	v.nodes.AdviseOnCoverage(ctx, health)
 
 	// 3. Decide whose nodes these are.
 	forbidden := slices.ContainsFunc(health.Nodes, func(n *redlock.NodeHealth) bool { return lacksPermissions(n.Problem) })
