@@ -83,8 +83,10 @@ func (s *scenarioRun) account(h *redlocktest.History, addresses []string) accoun
 	if h != nil {
 		records = h.Records()
 	}
-	s.lookAtServers(nil)
 	o, real := s.nodes.(*userNodes)
+	if real && o.log.hasLooked() {
+		s.lookAtServers(nil)
+	}
 	var attempted []playedFault
 	for i := len(records) - 1; s.unconfirmed && i >= 0; i-- { // no fault follows an unconfirmed one
 		if records[i].Kind != redlocktest.Fault {

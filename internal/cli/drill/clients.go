@@ -123,6 +123,7 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 	if err := s.checkAccess(); err != nil {
 		return err
 	}
+	s.lookAtServers(s.stopped) // before the first fault, to tell later what has changed
 	var why string
 	ok := s.waitFor("all nodes to vote", s.patience()+5*time.Second, func() bool {
 		for _, c := range clients {

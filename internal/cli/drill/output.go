@@ -35,13 +35,13 @@ var (
 	secretPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`://[^:/@\s]*:([^/\s]+)@|rediss?://([^:/@\s]+)@`),
 		regexp.MustCompile(secretName + `(?:=|": ?)` + secretValue),
-		regexp.MustCompile(`(?m)^ *\w*` + secretName + `: (\S+)$`),
-		regexp.MustCompile(`(?:--[a-z-]*` + secretName + `|\b(?:AUTH|masterauth|requirepass|auth-pass|Bearer|Basic)) +` + secretValue),
+		regexp.MustCompile(`(?m)^\s*(?:[->] )?[\w.-]*` + secretName + `: (\S+)\r?$`),
+		regexp.MustCompile(`(?:--[a-z-]*` + secretName + `|\b(?:AUTH|masterauth|requirepass|auth-pass|Bearer|Authorization: Basic)) +` + secretValue),
 		regexp.MustCompile(`(?:(?i:cli)\b` + sameCommand + `-a +|sshpass -p *|curl` + sameCommand + `(?:-u|--user) +[\w.@-]+:)` + secretValue),
 	}
 	secretVariable = regexp.MustCompile(secretName + `$`)
 	// noSecret matches values that would hide ordinary words, such as that of USE_AUTH=1.
-	noSecret = regexp.MustCompile(`^(?i:.?.?|true|false|yes|off|failed:?|//.*)$`)
+	noSecret = regexp.MustCompile(`^(?i:.?.?|true|false|yes|off|failed:?|<password>|//.*)$`)
 	// shellTrace matches a command as set -x prints it. Its group ends before the arguments.
 	shellTrace = regexp.MustCompile(`(?m)^(\++ [\w./-]*).*`)
 )

@@ -42,6 +42,7 @@ func TestACommandsOutputHasNoPassword(t *testing.T) {
 	}
 	require.Equal(t, "+ login ... | NOAUTH", summarize(t, "./failover.sh", "+ login s3cret\nNOAUTH"), "a script's trace")
 	require.Equal(t, "password: ***", summarize(t, "./failover.sh", "password: s3cret"))
+	require.Equal(t, "> X-Vault-Token: ***", summarize(t, "./failover.sh", "> X-Vault-Token: s3cret\r"))
 	require.NotContains(t, summarize(t, "redis-cli -a s3cret-value", "s3cret-value"+strings.Repeat(".", 1994)), "value", "at the cut")
 }
 
@@ -53,6 +54,8 @@ func TestACommandsOutputKeepsWhatIsNoPassword(t *testing.T) {
 		"user deploy: no such container redis-1",
 		"Could not connect to redis://10.0.0.1",
 		"sudo: a password is required",
+		"ERR AUTH <password> called without any password configured for the default user.",
+		"Basic authentication is not supported",
 		"sh: 1: sshpass: not found",
 		"cat: /run/secrets/redis_password: Permission denied",
 		"failed to refresh token: connection refused",

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -69,7 +68,10 @@ func (p *pace) refusal(sc scenario) string {
 // beforeFault returns nil once a server may be stopped or failed over: all nodes vote for the
 // services, and the pause has passed since the last fault. That includes a restart before the drill.
 func (s *scenarioRun) beforeFault() error {
-	if err := cmp.Or(s.checkReachable(s.ctx), s.checkNothingUnplanned()); err != nil {
+	if err := s.checkReachable(s.ctx); err != nil {
+		return err
+	}
+	if err := s.checkNothingUnplanned(); err != nil {
 		return err
 	}
 	pause := s.pace.blindPause()

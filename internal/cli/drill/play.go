@@ -148,7 +148,6 @@ func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
 	var startErr error
 	func() {
 		defer func() { startErr = s.startStopped() }() // also after a panic
-		s.lookAtServers(nil)
 		if sc.disturbsServers() {
 			if err = s.beforeFault(); err == nil {
 				err = s.watchServices()

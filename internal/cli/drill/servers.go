@@ -89,6 +89,11 @@ func (l *serverLog) masterHasRestarted(i int, now server) bool {
 	return l.nodes.Entry(i).Server == nil && isSame && now.started.After(before.seen.Add(-uptimeError))
 }
 
+// hasLooked returns whether a server has answered, so that another look could find a change.
+func (l *serverLog) hasLooked() bool {
+	return slices.ContainsFunc(l.last, func(s server) bool { return s.run != "" })
+}
+
 // confirms returns whether the command for node i has ended its server's process, or replaced it.
 func (l *serverLog) confirms(i int) bool {
 	return slices.ContainsFunc(l.changes, func(c serverChange) bool { return c.planned && c.node == i })
