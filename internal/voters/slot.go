@@ -55,7 +55,7 @@ const (
 	reasonMigrating   = reason.Text("its slot is migrating: no vote until that ends, and for the restart delay after it. When you reshard, leave the votes' slots in place")
 	reasonClusterDown = reason.Text("the cluster is down, or this master is cut off: bring the missing master back, or promote its replica. " +
 		"With cluster-require-full-coverage yes, one shard without a master stops all")
-	reasonFirstSlot   = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
+	reasonFirstSlot = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
 
 // clusterInfo is what an inspection has shown of a slot's master and its cluster.
