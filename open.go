@@ -53,7 +53,7 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 // provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter,
 // retries or other timeouts. The manual lists [every option].
 //
-// [every option]: https://github.com/redlock/redlock/blob/main/docs/internals/clients.md#options
+// [every option]: https://github.com/redlock/redlock/blob/main/docs/clients.md#options
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {

@@ -245,11 +245,14 @@ func startShared(t *testing.T) *servers.Server {
 	return s
 }
 
-// commands returns the guide's shell block that contains a text.
+// commands returns the first shell block that contains a text, in the migration guide or else in the
+// operators' page.
 func commands(t *testing.T, containing string) string {
 	guide, err := os.ReadFile("../../docs/migration.md")
 	require.NoError(t, err)
-	block := regexp.MustCompile("```sh\n([^`]*" + containing + "[^`]*)```").FindSubmatch(guide)
+	operations, err := os.ReadFile("../../docs/operations.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\n([^`]*" + containing + "[^`]*)```").FindSubmatch(append(guide, operations...))
 	require.NotNil(t, block, containing)
 	return string(block[1])
 }

@@ -21,12 +21,18 @@ import (
 
 func TestMain(m *testing.M) { clitest.Main(m, run.Commands, admin.Commands, drill.Commands) }
 
-func TestTheManualNamesEveryFlag(t *testing.T) {
-	page, s := clitest.ReadFile(t, "../../docs/command.md"), cli.Streams{}
+// The help lists all flags, and the manual only those that a task needs.
+func TestTheManualNamesOnlyFlagsThatExist(t *testing.T) {
+	flags, s := map[string]bool{"help": true}, cli.Streams{}
 	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			assert.True(t, f.Name == "help" || regexp.MustCompile("`--"+f.Name+"[` ]").MatchString(page), "%s --%s", cmd.Name(), f.Name)
-		})
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { flags[f.Name] = true })
+	}
+	for _, page := range []string{"command", "drills", "recipes", "operations"} {
+		named := regexp.MustCompile("`--([a-z-]+)").FindAllStringSubmatch(clitest.ReadFile(t, "../../docs/"+page+".md"), -1)
+		require.NotEmpty(t, named, page)
+		for _, flag := range named {
+			assert.True(t, flags[flag[1]], "%s.md names --%s", page, flag[1])
+		}
 	}
 }
 

@@ -64,16 +64,12 @@ func TestOnlyAnInterruptExcusesACancelledScenario(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestScenariosAreListedAndDescribed(t *testing.T) {
+func TestScenariosAreListed(t *testing.T) {
 	for _, args := range [][]string{{"drill", "list"}, {"drill", "--list"}} {
 		out, _ := clitest.Execute(t, cli.ExitOK, args...)
 		for _, sc := range scenarios {
 			require.Regexp(t, `(?m)^`+sc.name+` +[a-z]`, out)
 		}
-	}
-	docs := clitest.ReadFile(t, "../../../docs/internals/command.md")
-	for _, sc := range scenarios {
-		require.Contains(t, docs, "\n| `"+sc.name+"` |", "docs/internals/command.md leaves it out")
 	}
 }
 
