@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	resultsPage = "docs/internals/verification.md"
+	resultsPage = "docs/internals/results.md"
 	oldResults  = "above\n<!-- make verify -->\nold\n<!-- end -->\n" +
 		"between\n<!-- make table -->\nold\n<!-- end -->\nbelow\n"
 

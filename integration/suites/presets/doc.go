@@ -1,5 +1,5 @@
 // Package presets has the runs of the harness that CI and the make targets make, and the tests of
-// docs/deploy and examples/containers. docs/internals/verification.md has their results.
+// docs/deploy and examples/containers. docs/internals/results.md has their results.
 //
 // They use short timings. With REDLOCK_TEST_DEFAULTS=1 most of them set no option or flag, and take
 // minutes.
