@@ -7,8 +7,10 @@
 //   - A [Workload] uses locks meanwhile, and records a history.
 //   - The checks of package judge read that history afterwards.
 //
-// The combinations that we run are in integration/suites/presets, and
-// docs/internals/verification.md describes them.
+// Pools get WithNodeTimeout only where a preset asks for it, because the option also limits the
+// wait for a node that the quorum needs.
+//
+// The combinations that we run are in integration/suites/presets.
 package harness
 
 import (

@@ -19,7 +19,8 @@
 //     redsync.
 //   - make network: one server and three, in network namespaces; default timings. Faults: nftables
 //     and SIGSTOP. Workload: the pools of package harness/network, beside as many of redsync. Up
-//     to five servers also pause, or get a broken proxy, under calls whose time is limited.
+//     to five servers also pause, or get a broken proxy, under calls whose time is limited. The
+//     limit on dials to a paused server allows for overdue renewals, which shorten the back-off.
 //
 // make rolling also runs the other files of docs/deploy. make acceptance runs scheduled jobs after
 // a restart of all servers, and simultaneous calls that split the vote. Both have default timings.
