@@ -145,7 +145,7 @@ func TestDocsNameNoCommitsOrSeeds(t *testing.T) {
 	hash, seed := regexp.MustCompile(`\b(?:[0-9a-f]{7}|[0-9a-f]{40})\b`), regexp.MustCompile(`SEED=\d+`)
 	verified := regexp.MustCompile("(?m)^\\| `make [^`]+` \\| [0-9a-f]+ \\|") // a make verify row
 	for file, text := range filesMatching(t, `^(README|CHANGELOG|docs/.*)\.md$`) {
-		if file == "docs/upgrading.md" || file == "docs/internals/older-releases.md" { // the untagged releases have no other name
+		if file == "docs/upgrading.md" { // the untagged releases have no other name
 			continue
 		}
 		text = verified.ReplaceAllString(text, "")

@@ -28,7 +28,7 @@ type release struct {
 	revision string // a commit or tag
 	format   int    // of its markers: redlock/1, ...
 	// exceptions are what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept
-	// words it; see docs/internals/older-releases.md.
+	// words it; see docs/upgrading.md.
 	exceptions []string
 }
 

@@ -50,7 +50,7 @@ var (
 	outageLoads   = []outageLoad{{"lone caller", loneCaller}, {"stream", steadyStream}}
 )
 
-// The limits of docs/operations.md#time-limits-in-an-outage and docs/internals/verification.md.
+// The limits of docs/operations.md#time-limits-in-an-outage.
 var callLimits = map[callKind]time.Duration{
 	tryCall:       4 * time.Second,
 	waitCall:      maxWait + 4*time.Second,
