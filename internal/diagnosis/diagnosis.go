@@ -6,12 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -23,6 +26,8 @@ const nodeTimeout = 2 * time.Second
 type Keyspace struct {
 	Nodes  []target.Target
 	Prefix string
+	// ReadTimeout is that of the plain clients whose failures are explained; 0 if it is unknown.
+	ReadTimeout time.Duration
 }
 
 // Problems returns for each node why it has no vote with default settings, or else "".
@@ -56,12 +61,36 @@ func (k Keyspace) check(ctx context.Context) []*redlock.NodeHealth {
 // Explain returns why a plain client's first command to node i has failed. It returns failure itself
 // if that has passed, and the node now answers.
 func (k Keyspace) Explain(ctx context.Context, i int, failure error) error {
+	if node := k.Nodes[i]; k.hasWaitedLikeAPool(node, failure) {
+		// The pool only has to put the timeout into words, so its dial fails at once.
+		options := *node.Options
+		options.Dialer = func(context.Context, string, string) (net.Conn, error) { return nil, failure }
+		node.Options = &options
+		k.Nodes, i = []target.Target{node}, 0
+	}
 	n := k.check(ctx)[i]
-	isSilent := n.RoundTrip == 0 && n.Version == ""
-	if n.Problem != "" && (isSilent || errors.As(failure, new(redis.Error))) {
+	if IsSilent(n) || n.Problem != "" && errors.As(failure, new(redis.Error)) {
 		return reason.Text(n.Problem)
 	}
 	return failure
+}
+
+// hasWaitedLikeAPool returns whether a server has accepted a connection, and was then silent for a
+// pool's whole dial timeout. With TLS, a cluster or Sentinels, a pool can tell which step hangs, so
+// it has to try for itself.
+func (k Keyspace) hasWaitedLikeAPool(node target.Target, failure error) bool {
+	_, hasSentinels := sentinel.MasterName(node.Options)
+	if node.Options.TLSConfig != nil || node.Cluster != nil || hasSentinels {
+		return false
+	}
+	var op *net.OpError
+	inDial := errors.As(failure, &op) && op.Op == "dial" // DNS may have taken the time
+	return errors.Is(failure, os.ErrDeadlineExceeded) && !inDial && node.Options.DialTimeout <= k.ReadTimeout
+}
+
+// IsSilent returns whether Pool.Check has failed to examine a node. Its Problem then says why.
+func IsSilent(n *redlock.NodeHealth) bool {
+	return n.Problem != "" && n.RoundTrip == 0 && n.Version == ""
 }
 
 // ExplainInit adds the cause to an error of voters.Init, if a node has not answered.

@@ -74,7 +74,8 @@ func (r *initRun) run(ctx context.Context) error {
 	err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
 	var used *voters.UsedError
 	if err != nil && !errors.As(err, &used) {
-		err = diagnosis.Keyspace{Nodes: r.nodes.Targets, Prefix: r.prefix}.ExplainInit(ctx, err)
+		waited := r.nodes.Clients[0].Options().ReadTimeout // the same for all
+		err = diagnosis.Keyspace{Nodes: r.nodes.Targets, Prefix: r.prefix, ReadTimeout: waited}.ExplainInit(ctx, err)
 		return cli.Exitf(cli.ExitIncomplete, "%s", r.nodes.Redact(cli.Reason(err)))
 	}
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
@@ -78,14 +79,25 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 			continue
 		}
 		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			why := reason.OfKnownServer(err) // a new pool would not know that its TLS settings fit
-			if !s.connected {
-				why = diagnosis.Keyspace{Nodes: o.Targets, Prefix: o.List.Prefix}.Explain(ctx, i, err)
-			}
+			why := s.explainPing(ctx, o, i, err)
 			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(cli.Reason(why)))
+		}
+		if v := s.pace.services; v != nil {
+			delete(v.silent, i)
 		}
 	}
 	return nil
+}
+
+// explainPing returns why a ping of node i has failed.
+func (s *scenarioRun) explainPing(ctx context.Context, o *userNodes, i int, failure error) error {
+	switch v := s.pace.services; {
+	case s.connected: // a new pool would not know that its TLS settings fit
+		return reason.OfKnownServer(failure)
+	case v != nil && v.silent[i] != nil && errors.Is(failure, os.ErrDeadlineExceeded):
+		return v.silent[i] // a second Pool.Check would only wait for the node again
+	}
+	return diagnosis.Keyspace{Nodes: o.Targets, Prefix: o.List.Prefix}.Explain(ctx, i, failure)
 }
 
 // start starts nodes again, and prints that.

@@ -17,7 +17,8 @@ import (
 // clients has seen it through the restart delay, and idle services never do that. So the drill
 // surveys their prefix as redlock doctor does (survey.go), and acts there as redlock ready does.
 
-// services are the clients of one key prefix on the user's nodes. It is read-only after the survey.
+// services are the clients of one key prefix on the user's nodes. After the survey, only silent
+// changes.
 type services struct {
 	nodes       *cli.Nodes    // its clients are closed after the survey
 	nodeTimeout time.Duration // 0: none was given
@@ -26,6 +27,8 @@ type services struct {
 	agreed   protocol.Agreement // their stored settings, or else what the survey has assumed
 	why      string             // why their kind is unknown
 	warnings []string           // what redlock doctor says of the nodes
+
+	silent map[int]error // by node: why the survey has not reached it; deleted once it answers
 }
 
 // servicesKind says what the survey has found. --json writes these values.

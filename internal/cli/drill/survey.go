@@ -11,7 +11,9 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/diagnosis"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/target"
@@ -26,7 +28,7 @@ func surveyServices(ctx context.Context, list cli.NodeList, failover, nodeTimeou
 		return nil, err
 	}
 	defer nodes.Close()
-	v := &services{nodes: nodes, nodeTimeout: nodeTimeout}
+	v := &services{nodes: nodes, nodeTimeout: nodeTimeout, silent: map[int]error{}}
 	return v, v.survey(ctx, failover)
 }
 
@@ -56,6 +58,11 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 		return err
 	}
 	v.nodes.AdviseOnCoverage(ctx, health)
+	for i, n := range health.Nodes {
+		if diagnosis.IsSilent(n) {
+			v.silent[i] = reason.Text(n.Problem)
+		}
+	}
 
 	// 3. Decide whose nodes these are.
 	forbidden := slices.ContainsFunc(health.Nodes, func(n *redlock.NodeHealth) bool { return lacksPermissions(n.Problem) })

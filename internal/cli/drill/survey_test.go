@@ -1,12 +1,16 @@
 package drill
 
 import (
+	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/roster"
+	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,4 +36,29 @@ func TestANodeWithoutAVoteMustShowThatItIsTheServices(t *testing.T) {
 			require.Nil(t, found, name)
 		}
 	}
+}
+
+func TestTheSurveyExplainsASilentNodeUntilThatHasAnswered(t *testing.T) {
+	ns := redlocktest.Start(t, 1)
+	proxy, err := redlocktest.NewProxy(strings.TrimPrefix(ns.URLs()[0], "redis://"))
+	require.NoError(t, err)
+	defer proxy.Close()
+	list := cli.NodeList{URLs: []string{proxy.Addr()}, Prefix: "lock:"}
+	nodes, err := openUserNodes(t.Context(), list, keyspace{}, nodeCommands{}, false)
+	require.NoError(t, err)
+	defer nodes.Close()
+	require.NoError(t, proxy.Refuse(true))
+	v, err := surveyServices(t.Context(), list, time.Second, 0)
+	require.NoError(t, err)
+	s := newScenarioRun(t.Context(), newTimeline(io.Discard, nil), nodes, time.Second, &pace{services: v}, redlocktest.NewHistory(), "")
+
+	// A new diagnosis would find that the node accepts connections.
+	require.NoError(t, proxy.Refuse(false))
+	proxy.BlackHole(true)
+	require.ErrorContains(t, s.checkReachable(t.Context()), "refused")
+
+	proxy.BlackHole(false)
+	require.Eventually(t, func() bool { return s.checkReachable(t.Context()) == nil }, clitest.Patience, stateInterval)
+	proxy.BlackHole(true)
+	require.ErrorContains(t, s.checkReachable(t.Context()), "no connection within")
 }
