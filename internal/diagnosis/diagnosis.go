@@ -61,12 +61,11 @@ func (k Keyspace) check(ctx context.Context) []*redlock.NodeHealth {
 // Explain returns why a plain client's first command to node i has failed. It returns failure itself
 // if that has passed, and the node now answers.
 func (k Keyspace) Explain(ctx context.Context, i int, failure error) error {
-	if node := k.Nodes[i]; k.hasWaitedLikeAPool(node, failure) {
-		// The pool only has to put the timeout into words, so its dial fails at once.
-		options := *node.Options
-		options.Dialer = func(context.Context, string, string) (net.Conn, error) { return nil, failure }
-		node.Options = &options
-		k.Nodes, i = []target.Target{node}, 0
+	switch node := k.Nodes[i]; {
+	case BlamesSentinels(node, failure):
+		return failure
+	case k.ReadTimeout > 0 && isUnanswered(node, failure):
+		return reason.Timeout(k.ReadTimeout)
 	}
 	n := k.check(ctx)[i]
 	if IsSilent(n) || n.Problem != "" && errors.As(failure, new(redis.Error)) {
@@ -75,17 +74,19 @@ func (k Keyspace) Explain(ctx context.Context, i int, failure error) error {
 	return failure
 }
 
-// hasWaitedLikeAPool returns whether a server has accepted a connection, and was then silent for a
-// pool's whole dial timeout. With TLS, a cluster or Sentinels, a pool can tell which step hangs, so
-// it has to try for itself.
-func (k Keyspace) hasWaitedLikeAPool(node target.Target, failure error) bool {
+// BlamesSentinels returns whether a plain client's failure says what each Sentinel has done. A pool
+// says less of silent ones: only that it has no connection. With TLS, it may have advice instead.
+func BlamesSentinels(node target.Target, failure error) bool {
 	_, hasSentinels := sentinel.MasterName(node.Options)
-	if node.Options.TLSConfig != nil || node.Cluster != nil || hasSentinels {
-		return false
-	}
+	return hasSentinels && node.Options.TLSConfig == nil && errors.As(failure, new(reason.Text))
+}
+
+// isUnanswered returns whether a server has accepted a connection, and was then silent. A pool would
+// only wait for it again. With TLS, a pool can tell whether the handshake hangs.
+func isUnanswered(node target.Target, failure error) bool {
 	var op *net.OpError
 	inDial := errors.As(failure, &op) && op.Op == "dial" // DNS may have taken the time
-	return errors.Is(failure, os.ErrDeadlineExceeded) && !inDial && node.Options.DialTimeout <= k.ReadTimeout
+	return errors.Is(failure, os.ErrDeadlineExceeded) && !inDial && node.Options.TLSConfig == nil
 }
 
 // IsSilent returns whether Pool.Check has failed to examine a node. Its Problem then says why.

@@ -91,10 +91,11 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 
 // explainPing returns why a ping of node i has failed.
 func (s *scenarioRun) explainPing(ctx context.Context, o *userNodes, i int, failure error) error {
+	timedOut := errors.Is(failure, os.ErrDeadlineExceeded) || errors.Is(failure, context.DeadlineExceeded)
 	switch v := s.pace.services; {
 	case s.connected: // a new pool would not know that its TLS settings fit
 		return reason.OfKnownServer(failure)
-	case v != nil && v.silent[i] != nil && errors.Is(failure, os.ErrDeadlineExceeded):
+	case v != nil && v.silent[i] != nil && timedOut:
 		return v.silent[i] // a second Pool.Check would only wait for the node again
 	}
 	return diagnosis.Keyspace{Nodes: o.Targets, Prefix: o.List.Prefix}.Explain(ctx, i, failure)

@@ -35,7 +35,8 @@ func surveyServices(ctx context.Context, list cli.NodeList, failover, nodeTimeou
 func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	// 1. Read what the services have stored.
 	slots := target.Slots(v.nodes.Targets)
-	rosters, unread := v.readRosters(ctx)
+	rosters, failures := v.readRosters(ctx)
+	unread := slices.IndexFunc(failures, func(err error) bool { return err != nil })
 	bestEffort := voters.FindBestEffort(ctx, v.nodes.Clients, slots, v.prefix()) != nil
 	var used bool
 	switch v.agreed, used = voters.AgreedSettings(ctx, v.nodes.Clients, slots, v.prefix()); {
@@ -60,6 +61,9 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	v.nodes.AdviseOnCoverage(ctx, health)
 	for i, n := range health.Nodes {
 		if diagnosis.IsSilent(n) {
+			if diagnosis.BlamesSentinels(v.nodes.Targets[i], failures[i]) {
+				n.Problem = failures[i].Error()
+			}
 			v.silent[i] = reason.Text(n.Problem)
 		}
 	}
@@ -94,23 +98,23 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 
 func lacksPermissions(text string) bool { return strings.HasPrefix(text, survey.LacksPermissions) }
 
-// readRosters returns each node's roster, which is empty if it has none. unread is the first node
-// that cannot be read, or -1.
-func (v *services) readRosters(ctx context.Context) (rosters []roster.Roster, unread int) {
+// readRosters returns each node's roster, which is empty if it has none, and why it cannot be
+// read, or nil.
+func (v *services) readRosters(ctx context.Context) (rosters []roster.Roster, failures []error) {
 	rosters = make([]roster.Roster, v.nodes.Len())
-	failed := make([]bool, v.nodes.Len())
+	failures = make([]error, v.nodes.Len())
 	var all sync.WaitGroup
 	for i, c := range v.nodes.Clients {
 		all.Go(func() {
 			stored, err := c.HMGet(ctx, v.nodes.Keys(i).State(), protocol.RosterField).Result()
-			if failed[i] = err != nil; len(stored) > 0 {
+			if failures[i] = err; len(stored) > 0 {
 				text, _ := stored[0].(string)
 				rosters[i], _ = roster.Parse(text, v.nodes.Len()) // a damaged one counts as none
 			}
 		})
 	}
 	all.Wait()
-	return rosters, slices.Index(failed, true)
+	return rosters, failures
 }
 
 // findStranger returns a node that may not be one of the services', although the drill has as many

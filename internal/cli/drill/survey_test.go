@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"context"
 	"io"
 	"strings"
 	"testing"
@@ -61,4 +62,19 @@ func TestTheSurveyExplainsASilentNodeUntilThatHasAnswered(t *testing.T) {
 	require.Eventually(t, func() bool { return s.checkReachable(t.Context()) == nil }, clitest.Patience, stateInterval)
 	proxy.BlackHole(true)
 	require.ErrorContains(t, s.checkReachable(t.Context()), "no connection within")
+}
+
+func TestTheSurveyNamesSilentSentinels(t *testing.T) {
+	proxy, err := redlocktest.NewProxy("")
+	require.NoError(t, err)
+	defer proxy.Close()
+	proxy.BlackHole(true)
+	list := cli.NodeList{URLs: []string{"redis+sentinel://" + proxy.Addr() + "?master_name=m&dial_timeout=200ms"}, Prefix: "lock:"}
+	v, err := surveyServices(t.Context(), list, time.Second, 0)
+	require.NoError(t, err)
+	require.Contains(t, v.why, "no Sentinel names the master")
+
+	// A ping's own deadline may end before the dial's.
+	s := &scenarioRun{pace: &pace{services: v}}
+	require.Equal(t, v.silent[0], s.explainPing(t.Context(), &userNodes{Nodes: v.nodes}, 0, context.DeadlineExceeded))
 }
