@@ -3,7 +3,8 @@
 // their ports are published on all interfaces of the engine's host.
 //
 // REDLOCK_TEST_IMAGE names another image than the official one. Without Docker or the image, a test
-// is skipped, unless REDLOCK_TEST_NO_SKIP is set.
+// is skipped, unless REDLOCK_TEST_NO_SKIP is set. With TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX, the
+// image has to be in your mirror.
 package containers
 
 import (
