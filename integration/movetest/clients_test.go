@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -124,6 +125,7 @@ func TestReadyFailsOnAServerThatAnswersAPingButGrantsNoLock(t *testing.T) {
 func nothing(context.Context) error { return nil }
 
 func newClient(t *testing.T, o redis.UniversalOptions) redis.UniversalClient {
+	o.Addrs = slices.Clone(o.Addrs) // a cluster client appends the servers that it discovers
 	client := redis.NewUniversalClient(&o)
 	t.Cleanup(func() { _ = client.Close() })
 	return client
