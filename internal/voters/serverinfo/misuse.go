@@ -54,7 +54,8 @@ func misuseOf(f *fields, slot protocol.Slot) Misuse {
 var clusterCode = regexp.MustCompile(`\b(CROSSSLOT|MOVED|ASK|TRYAGAIN|CLUSTERDOWN)\b`)
 
 // Explain returns m as the reason for a server's refusal if it is the cause, and otherwise the
-// refusal. The text still begins with the error's code.
+// refusal. The text still begins with the error's code. A cluster's client has other keys than a
+// plain one, hence the two deploys.
 func (m Misuse) Explain(refusal error) error {
 	if m != ClusterServer || refusal == nil {
 		return refusal
@@ -63,5 +64,5 @@ func (m Misuse) Explain(refusal error) error {
 	if code == "" {
 		return refusal
 	}
-	return reason.Explained{Text: code + ": " + string(m), Cause: refusal}
+	return reason.Explained{Text: code + ": " + string(m) + ", in two deploys if locks are in use", Cause: refusal}
 }
