@@ -117,10 +117,7 @@ func (f *Fault) needing(needs func(Node) bool) *Fault {
 
 func (s *shard) awaitSuccessor() { s.cluster.AwaitMaster(s.slot.Number, s.master) }
 
-func (s *shard) failOver(mode servers.FailoverMode) {
-	s.replica.Failover(mode)
-	s.awaitSuccessor()
-}
+func (s *shard) failOver(mode servers.FailoverMode) { s.replica.Promote(s.slot.Number, mode) }
 
 // takeOverUnseen promotes the replica, and no other member learns of it.
 func (s *shard) takeOverUnseen() (heal func()) {

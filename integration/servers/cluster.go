@@ -21,6 +21,9 @@ import (
 // Slots is the number of hash slots of a cluster.
 const Slots = 16384
 
+// defaultNodeTimeout is the server's default for cluster-node-timeout.
+const defaultNodeTimeout = 15 * time.Second
+
 // ClusterSpec describes a Redis Cluster.
 type ClusterSpec struct {
 	Shards      int           // with equal ranges of slots

@@ -2,7 +2,10 @@ package servers
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
 )
 
 // FailoverMode is the argument of CLUSTER FAILOVER.
@@ -16,7 +19,7 @@ const (
 )
 
 // Failover tells a replica to become the master. It does not wait for that: see
-// [Cluster.AwaitMaster].
+// [Member.Promote].
 func (m *Member) Failover(mode FailoverMode) {
 	m.t.Helper()
 	args := []any{"CLUSTER", "FAILOVER"}
@@ -24,6 +27,29 @@ func (m *Member) Failover(mode FailoverMode) {
 		args = append(args, string(mode))
 	}
 	m.do(args...)
+}
+
+// failoverRetry is a little longer than the five seconds after which a replica gives up a failover.
+const failoverRetry = 6 * time.Second
+
+// Promote makes a replica the master of its shard, which has the slot, and returns once it is.
+//
+// One order may not be enough, because a replica holds no election within four node timeouts of its
+// last one. At first it counts the old votes, takes the slot with an outdated epoch, and loses it
+// again. Later it only waits.
+func (m *Member) Promote(slot int, mode FailoverMode) {
+	m.t.Helper()
+	var ordered time.Time
+	m.cluster.await(fmt.Sprint(m.Addr(), " has taken over slot ", slot), func() error {
+		if m.cluster.Owner(slot) == m {
+			return nil
+		}
+		if time.Since(ordered) > failoverRetry {
+			m.Failover(mode)
+			ordered = time.Now()
+		}
+		return errors.New("another member owns it")
+	})
 }
 
 // Retire kills the member for good. Nobody sends CLUSTER FORGET, so it stays in CLUSTER NODES. The

@@ -27,6 +27,18 @@ func TestAClusterSurvivesATakeoverAfterAnAbandonedMigration(t *testing.T) {
 	require.Equal(t, []*Member{target}, replica.Replicas())
 }
 
+func TestAReplicaIsPromotedSoonAfterItsLastElection(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: 2 * time.Second})
+	for _, mode := range []FailoverMode{Orderly, Orderly, Force} {
+		old := c.Master(0)
+		replica := old.Replicas()[0]
+		replica.Promote(0, mode)
+		c.AwaitWhole()
+		require.Equal(t, []*Member{old}, replica.Replicas())
+	}
+}
+
 func TestACutOffMemberServesClientsAndHearsNothing(t *testing.T) {
 	t.Parallel()
 	const key, slot = "{a}", 15495

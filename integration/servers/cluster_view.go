@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,7 +182,7 @@ func (e entry) owns(slot int) bool {
 // a second, as often as they act.
 func (c *Cluster) await(what string, ask func() error) {
 	c.t.Helper()
-	deadline := time.Now().Add(faultTimeout + 4*c.spec.NodeTimeout)
+	deadline := time.Now().Add(faultTimeout + 4*cmp.Or(c.spec.NodeTimeout, defaultNodeTimeout))
 	for err := ask(); err != nil; err = ask() {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("servers: waited in vain until %s: %v", what, err)
