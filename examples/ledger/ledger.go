@@ -34,7 +34,7 @@ type Ledger struct {
 }
 
 func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
-	store, err := fencesql.New(db, fencesql.Postgres, fencesql.WithStrict())
+	store, err := fencesql.New(db, fencesql.Postgres)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 // byRedlockOnPgxpool is byRedlock with TxPgx, and sends the same statements.
 func (k *bank) byRedlockOnPgxpool(b testing.TB) payFunc {
 	pool := k.openPool(b)
-	store, err := fencesql.New(k.db, fencesql.Postgres, fencesql.WithStrict())
+	store, err := fencesql.New(k.db, fencesql.Postgres)
 	require.NoError(b, err)
 	return func(ctx context.Context, t ledger.Transfer) error {
 		return pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {

@@ -187,7 +187,7 @@ func (k *bank) byRedsync(b testing.TB) payFunc {
 
 func (k *bank) byRedlock(b testing.TB) payFunc {
 	pool := k.openPool(b)
-	store, err := fencesql.New(k.db, fencesql.Postgres, fencesql.WithStrict())
+	store, err := fencesql.New(k.db, fencesql.Postgres)
 	require.NoError(b, err)
 	return func(ctx context.Context, t ledger.Transfer) error {
 		return pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
@@ -199,7 +199,7 @@ func (k *bank) byRedlock(b testing.TB) payFunc {
 // byPayersLock locks only the account whose balance it decides on.
 func (k *bank) byPayersLock(b testing.TB) payFunc {
 	pool := k.openPool(b)
-	store, err := fencesql.New(k.db, fencesql.Postgres, fencesql.WithStrict())
+	store, err := fencesql.New(k.db, fencesql.Postgres)
 	require.NoError(b, err)
 	return func(ctx context.Context, t ledger.Transfer) error {
 		return pool.Do(ctx, "account:"+t.From, func(ctx context.Context) error {

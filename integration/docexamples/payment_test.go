@@ -35,7 +35,7 @@ type bank struct {
 }
 
 func newBank(t *testing.T, db *sql.DB, dialect fencesql.Dialect) *bank {
-	store, err := fencesql.New(db, dialect, fencesql.WithStrict())
+	store, err := fencesql.New(db, dialect)
 	require.NoError(t, err)
 	require.NoError(t, store.CreateTable(t.Context()))
 	b := &bank{t, redlocktest.Start(t, 3), db, store}

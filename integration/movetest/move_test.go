@@ -214,7 +214,7 @@ func (s *site) createDatabase() {
 	s.db, err = sql.Open("sqlite", s.worker.SQLite)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = s.db.Close() })
-	store, err := fencesql.New(s.db, fencesql.SQLite, fencesql.WithStrict())
+	store, err := fencesql.New(s.db, fencesql.SQLite)
 	require.NoError(s.t, err)
 	_, err = s.db.Exec(store.CreateTableSQL() + "; CREATE TABLE counter AS SELECT 0 AS n")
 	require.NoError(s.t, err)

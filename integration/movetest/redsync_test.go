@@ -329,7 +329,7 @@ func newBooks(t *testing.T) books {
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "books.db")+"?_pragma=busy_timeout(20000)&_pragma=synchronous(off)")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
-	store, err := fencesql.New(db, fencesql.SQLite, fencesql.WithStrict())
+	store, err := fencesql.New(db, fencesql.SQLite)
 	require.NoError(t, err)
 	require.NoError(t, store.CreateTable(t.Context()))
 	_, err = db.Exec("CREATE TABLE payment (cents INTEGER)")

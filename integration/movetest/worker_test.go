@@ -124,7 +124,7 @@ func (w worker) incrementRow(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	store, err := fencesql.New(db, fencesql.SQLite, fencesql.WithStrict())
+	store, err := fencesql.New(db, fencesql.SQLite)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func Open(ctx context.Context, cfg Config) (*Ledger, error) {
 		return nil, errors.New("the ledger needs PostgreSQL or SQLite")
 	}
 	var err error
-	if l.store, err = fencesql.New(cfg.DB, cfg.Dialect, fencesql.WithStrict()); err != nil {
+	if l.store, err = fencesql.New(cfg.DB, cfg.Dialect); err != nil {
 		return nil, err
 	}
 	if _, err := cfg.DB.ExecContext(ctx, l.sql.schema); err != nil {

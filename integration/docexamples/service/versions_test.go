@@ -47,7 +47,7 @@ func runProcess() {
 		log.Fatal(err)
 	}
 	db.SetMaxIdleConns(2 * clients)
-	if store, err = fencesql.New(db, fencesql.Postgres, fencesql.WithStrict()); err != nil {
+	if store, err = fencesql.New(db, fencesql.Postgres); err != nil {
 		log.Fatal(err)
 	}
 	main()

@@ -76,7 +76,7 @@ func readmePayment(c *callers) call {
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = db.Close() })
 	db.SetMaxOpenConns(1) // each connection would have a database of its own
-	store, err := fencesql.New(db, fencesql.SQLite, fencesql.WithStrict())
+	store, err := fencesql.New(db, fencesql.SQLite)
 	require.NoError(c.t, err)
 	require.NoError(c.t, store.CreateTable(ctx))
 	_, err = db.ExecContext(ctx, `CREATE TABLE entries (id TEXT PRIMARY KEY, account TEXT, cents BIGINT)`)

@@ -21,8 +21,6 @@ type Store struct{ db *sql.DB }
 
 type Option struct{}
 
-func WithStrict() Option { return Option{} }
-
 func New(db *sql.DB, _ Dialect, _ ...Option) (*Store, error) { return &Store{db}, nil }
 
 func (s *Store) CreateTable(context.Context) error { return nil }
