@@ -34,7 +34,7 @@ type events struct {
 
 	dropped atomic.Uint64          // events for which the queue had no room
 	omitted [evCount]atomic.Uint64 // dropped or rate-limited events, until logOmitted counts them
-	warned  sync.Map               // the mistakes for which emitOnce has sent an event
+	warned  sync.Map               // the mistakes for which warnOnce has sent an event
 }
 
 type queuedEvent struct {
@@ -173,18 +173,15 @@ func (e *events) recoverPanic(who string) {
 	}
 }
 
-// warnOnce is emitOnce for a warning.
-func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
-
-// emitOnce emits ev only the first time for each value of mistake, a key that names the problem,
-// and returns whether this was the first time.
-func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
+// warnOnce emits a warning only the first time for each value of mistake, a key that names the
+// problem, and returns whether this was the first time.
+func (e *events) warnOnce(mistake string, ev Event) bool {
 	if e == nil {
 		return false
 	}
 	_, warned := e.warned.LoadOrStore(mistake, true)
 	if !warned {
-		e.emit(k, ev)
+		e.emit(evWarning, ev)
 	}
 	return !warned
 }

@@ -30,6 +30,5 @@ func noteInTransaction(ctx context.Context, l *Lock) {
 	mistake := usageError("the lock on %s was taken inside a Tx of fencesql and not claimed, so an update can be lost (%s); "+
 		"take it before the Tx and give Tx its ctx, call Store.Claim or ClaimPgx with that ctx, or use Outside(ctx) if it protects nothing in that database",
 		reason.Names(l.Resources()), at)
-	events, warning := l.pool.report.events, l.warning(mistake)
-	scope.Taken(txscope.Lock{Token: l.Token(), Mistake: mistake, Log: func() { events.emitOnce(evDanger, "unclaimed "+at, warning) }})
+	scope.Taken(txscope.Lock{Token: l.Token(), Mistake: mistake})
 }

@@ -108,7 +108,7 @@ type PgxTx[R Row] interface {
 
 // ClaimPgx is Store.Claim for a pgx.Tx. Inside the function of [TxPgx], it adds a lock that was
 // taken there to the transaction. It also fences a transaction that you have begun yourself, but
-// then nothing notices a forgotten claim, not even with WithStrict. So prefer TxPgx.
+// then nothing notices a forgotten claim. So prefer TxPgx.
 func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	switch {
 	case ctx == nil:
@@ -148,8 +148,9 @@ func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.
 		err = s.raiseLate(ctx, c, query)
 	}
 	if err != nil {
-		scope.Refused(err)
 		s.catchUp(ctx, c, query, err) // now, while the lock is still held
+		err = withLoss(ctx, err)
+		scope.Refused(err)
 		return err
 	}
 	scope.Claimed(tokensOf(c.locks))
@@ -166,7 +167,7 @@ func (s *Store) claimForeign(ctx context.Context, query queryRow, rollback func(
 		rollback()
 		s.catchUp(ctx, c, queryRowOf(s.db), err)
 	}
-	return err
+	return withLoss(ctx, err)
 }
 
 // raiseLate is raise for a transaction that may have run other statements.

@@ -41,9 +41,6 @@ type dialect interface {
 	raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error)
 	// checkBegun comes before raise in a transaction that may have run other statements.
 	checkBegun(ctx context.Context, query queryRow, table string, c *claim) error
-	// checkSavepoints returns errOpenSavepoint if a savepoint has not been released, and nil if the
-	// database has no way to tell. After an error, the transaction must be rolled back.
-	checkSavepoints(ctx context.Context, query queryRow) error
 
 	// olderThan is the condition for rows that were not claimed within so many seconds. deleteWhere
 	// deletes the rows that meet a condition.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 var (
@@ -57,6 +58,30 @@ func withEndOf(ctx context.Context, err error) error {
 		if ended != nil && !errors.Is(err, ended) {
 			err = fmt.Errorf("%w: %w", err, ended)
 		}
+	}
+	return err
+}
+
+// withLoss makes err, which may be nil, match ErrLost if a loss has ended ctx. A loss never matches
+// context.Canceled, which programs take for a shutdown.
+func withLoss(ctx context.Context, err error) error {
+	if err == nil || ctx == nil {
+		return err
+	}
+	if cause := context.Cause(ctx); errors.Is(cause, redlock.ErrLost) && !errors.Is(err, redlock.ErrLost) {
+		err = fmt.Errorf("%w: %w", err, cause)
+	}
+	if errors.Is(err, redlock.ErrLost) && errors.Is(err, context.Canceled) {
+		return reason.NotCanceled{Err: err}
+	}
+	return err
+}
+
+// settled returns the result of Tx for err, which may be nil. It tells Pool.Do that an interrupted
+// transaction need not keep its lock: the next owner's claim waits for the outcome anyway.
+func settled(ctx context.Context, err error) error {
+	if err != nil && (ctx.Err() != nil || reason.IsInterruption(err)) {
+		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err
 }

@@ -27,7 +27,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	store, err := fencesql.New(db, fencesql.Postgres, fencesql.WithStrict())
+	store, err := fencesql.New(db, fencesql.Postgres)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -78,7 +78,6 @@ func withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 
 	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, book) },
 		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
-		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
 		redlock.WithMaxHold(10*time.Second), // a hung database cannot block the account for ever
 	)
 }

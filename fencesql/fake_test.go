@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"io"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -106,10 +105,8 @@ type postgresError string
 func (e postgresError) Error() string    { return "SQLSTATE " + string(e) }
 func (e postgresError) SQLState() string { return string(e) }
 
-func newPool(t *testing.T) *redlock.Pool { return newLoggingPool(t, nil) }
-
-func newLoggingPool(t *testing.T, logger *slog.Logger) *redlock.Pool {
-	pool, err := redlock.Open(redlocktest.Start(t, 1).URLs(), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(logger))
+func newPool(t *testing.T) *redlock.Pool {
+	pool, err := redlock.Open(redlocktest.Start(t, 1).URLs(), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(nil))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool

@@ -36,7 +36,6 @@ func (mysql) createTable(table string) string {
 }
 
 func (mysql) checkHidden(context.Context, queryRow, string) error { return nil }
-func (mysql) checkSavepoints(context.Context, queryRow) error     { return nil }
 
 // session guards against a function that goes on after a deadlock. InnoDB has rolled back by then,
 // the claim included, and would commit each further statement at once. Without autocommit these

@@ -15,7 +15,6 @@ type postgres struct{}
 
 // SQLSTATE codes of PostgreSQL.
 const (
-	postgresActiveTransaction = "25001"
 	postgresNoTransaction     = "25P01"
 	postgresFailedTransaction = "25P02"
 	postgresIdleTimeout       = "25P03"
@@ -96,20 +95,6 @@ func (postgres) raise(ctx context.Context, query queryRow, table string, c *clai
 
 // checkBegun has nothing to do: the claim fails in a snapshot that lacks an earlier claim.
 func (postgres) checkBegun(context.Context, queryRow, string, *claim) error { return nil }
-
-// postgresNoSavepoint is refused while a savepoint exists, whichever library has set that. Else it
-// only makes a snapshot, which ends with the transaction. The comment is for the server's log.
-const postgresNoSavepoint = "SELECT 1 FROM pg_export_snapshot() /* fencesql: are all savepoints released? */"
-
-// checkSavepoints cannot tell a savepoint that was rolled back from one that was left as it was,
-// because a rollback does not release it.
-func (postgres) checkSavepoints(ctx context.Context, query queryRow) error {
-	err := query(ctx, postgresNoSavepoint).Scan(new(int))
-	if sqlState(err) == postgresActiveTransaction {
-		return errOpenSavepoint
-	}
-	return err
-}
 
 func (postgres) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < now() - interval '%d seconds'", seconds)

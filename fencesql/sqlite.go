@@ -23,7 +23,6 @@ func (sqlite) createTable(table string) string {
 }
 
 func (sqlite) checkHidden(context.Context, queryRow, string) error { return nil }
-func (sqlite) checkSavepoints(context.Context, queryRow) error     { return nil }
 
 // session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction
 // has ended before. Unlike MySQL it cannot turn autocommit off. Only a commit hook could refuse the

@@ -113,11 +113,6 @@ func (l *sqlLink) check(ctx context.Context, statement string) error {
 	return err
 }
 
-func (l *sqlLink) wasOpen() bool {
-	status, isPgx := pgxStatus(l.conn)
-	return isPgx && status != pgxIdle
-}
-
 func (l *sqlLink) commit(context.Context) error { return l.tx.Commit() }
 
 func (l *sqlLink) rollback(context.Context) error {

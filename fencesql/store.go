@@ -4,7 +4,7 @@
 //
 //	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
 //		return store.Tx(ctx, withdraw)
-//	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
+//	}, redlock.WithMaxWait(2*time.Second), redlock.WithMaxHold(10*time.Second))
 //
 // One table has a row for each resource, with the highest fencing token that the database has seen.
 // Each transaction first claims the rows of its locks, and the database keeps these locked until
@@ -30,9 +30,6 @@
 //     use its pessimistic mode together with WithIsolation(sql.LevelReadCommitted).
 //   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you
 //     use WithIdleLimit(0).
-//
-// A database that imitates PostgreSQL but lacks pg_export_snapshot cannot show that no savepoint is
-// open. There a transaction whose ctx has ended is never committed, and its error says so.
 //
 // [complete example]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-ledger
 // [rules for your code]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#rules-for-your-code

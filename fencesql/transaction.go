@@ -12,8 +12,6 @@ import (
 var errEndedEarly = commitUnknown("the transaction ended while the function of Tx ran: by its own COMMIT or ROLLBACK, by DDL, " +
 	"or by an error that it did not return")
 
-var errOpenSavepoint = errors.New("the ctx has ended, and a savepoint that was not released may hold half of its work")
-
 // source is where Tx and TxPgx get their connections.
 type source interface {
 	// size returns how many connections the pool has, and how many of them are idle.
@@ -40,8 +38,6 @@ type link interface {
 	// checkCommit also fails if the transaction cannot be committed.
 	checkCommit(ctx context.Context) error
 	checkRollback(ctx context.Context) error
-	// wasOpen is true if the driver tells that the transaction was open at the last answer.
-	wasOpen() bool
 	commit(ctx context.Context) error
 	rollback(ctx context.Context) error
 }
@@ -58,10 +54,10 @@ type transaction struct {
 }
 
 // commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain
-// that it is not. caller is the ctx with which the caller's function has run.
-func (t *transaction) commit(caller context.Context) error {
+// that it is not.
+func (t *transaction) commit() error {
 	err := t.end(func(ctx context.Context) error {
-		if err := t.checkCommit(ctx, caller); err != nil {
+		if err := t.link.checkCommit(ctx); err != nil {
 			if rolledBack := t.link.rollback(ctx); t.endedEarly(rolledBack) {
 				err = rolledBack
 			}
@@ -75,33 +71,13 @@ func (t *transaction) commit(caller context.Context) error {
 	return err
 }
 
-// checkCommit fails if the transaction cannot or must not be committed. Once the caller's ctx has
-// ended, drivers send no ROLLBACK TO SAVEPOINT, and keep the connection. A function that skips
-// failed work then returns nil, although a part of that work has stayed.
-func (t *transaction) checkCommit(ctx, caller context.Context) error {
-	if caller.Err() != nil {
-		err := t.store.dialect.checkSavepoints(ctx, t.link.queryRow)
-		// An SQLSTATE, even that of the idle limit, shows the state of the transaction.
-		if err != nil && !errors.Is(err, errOpenSavepoint) && sqlState(err) == "" && !t.link.wasOpen() {
-			err = commitUnknown("the connection is broken, so it is not committed unless the function of Tx has ended it: " +
-				t.explainIdle(err, err).Error())
-		}
-		if err != nil {
-			return withEndOf(caller, err)
-		}
-	}
-	return t.link.checkCommit(ctx)
-}
-
 // commitError interprets the driver's error. sent says whether it is that of COMMIT.
 func (t *transaction) commitError(err error, sent bool) error {
 	switch {
-	case err == nil, errors.Is(err, ErrCommitUnknown):
-		return err
+	case err == nil:
+		return nil
 	case t.endedEarly(err):
 		return errEndedEarly
-	case errors.Is(err, errOpenSavepoint):
-		return fmt.Errorf("fencesql: not committed, because %w", err)
 	case isFailedTransaction(err):
 		return fmt.Errorf("fencesql: not committed, because a statement has failed; return its error from the function of Tx: %w", err)
 	case sent && !t.store.dialect.refusesCommit(err):

@@ -23,9 +23,8 @@ import (
 //     owner was here, it returns ErrStale. So it does if another owner has stored an equal token.
 //     Claims are made in sorted order, and retried after a serialization failure.
 //  3. It checks that all locks of ctx are still held.
-//  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even
-//     if ctx has ended or the lock is lost by then: later owners wait for the outcome. The
-//     exception is a savepoint, see below.
+//  4. It runs fn, once. If fn returns an error or panics, or ctx has ended by then, it rolls back.
+//     Otherwise it commits, and the end of ctx does not interrupt that.
 //
 // After ErrCommitUnknown the transaction may be committed. After any other error it is not,
 // provided that fn has kept the rules below. See IsConflict for when to call Tx again.
@@ -39,13 +38,8 @@ import (
 // could then be committed without a claim, so Tx returns ErrCommitUnknown. A broken connection can
 // hide from Tx that fn has ended the transaction.
 //
-// Drivers send no ROLLBACK TO SAVEPOINT with a context that has ended, so half of the savepoint's
-// work stays, and the nested transactions of libraries such as pgx and GORM do not report that. On
-// PostgreSQL, Tx therefore commits nothing if ctx has ended and a savepoint has not been released;
-// a rollback does not release it. On other databases, a fn that sets savepoints must end by
-// returning ctx.Err(). On all of them, set, release and roll back savepoints with the ctx that fn
-// receives. Give a shorter one, such as that of a timeout or of a further lock, only to the
-// statements in between, because Tx does not notice its end.
+// Set, release and roll back savepoints with the ctx that fn receives. Drivers send no ROLLBACK TO
+// SAVEPOINT with a shorter one that has ended, and Tx does not notice that.
 //
 // Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
 // transactions run one after another, because each claims the shared lock, and each occupies a
@@ -54,8 +48,7 @@ import (
 // running under WithRunToCompletion then finishes, and its writes are accepted. Work that must
 // begin after the shared lock has ended needs redlock.Outside(context.WithoutCancel(ctx)).
 //
-// A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see
-// WithStrict.
+// A write lock that fn takes must be passed to Claim, or nothing is committed.
 //
 // Read locks and permits are checked in step 3, but not fenced. A slow commit under a read lock can
 // land after the next writer has read. To keep payments out of an end-of-day close, use a shared
@@ -69,7 +62,11 @@ func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error)
 }
 
 // transact is Tx and TxPgx, once their arguments are checked.
-func (s *Store) transact(ctx context.Context, from source, fn func(context.Context, link) error) error {
+func (s *Store) transact(ctx context.Context, from source, fn func(context.Context, link) error) (err error) {
+	if ctx == nil {
+		return errNilContext
+	}
+	defer func() { err = settled(ctx, err) }()
 	c, err := s.newOutermostClaim(ctx)
 	if err != nil {
 		return err
@@ -80,26 +77,25 @@ func (s *Store) transact(ctx context.Context, from source, fn func(context.Conte
 		return err
 	}
 	defer t.rollback() // after a panic
-	if err := s.run(ctx, c, t.link, fn); err != nil {
+	if err := run(ctx, c, t.link, fn); err != nil {
 		return t.fail(err)
 	}
-	return t.commit(ctx)
+	return t.commit()
 }
 
 // run calls fn, and returns why the transaction must not be committed.
-func (s *Store) run(ctx context.Context, c *claim, l link, fn func(context.Context, link) error) error {
+func run(ctx context.Context, c *claim, l link, fn func(context.Context, link) error) error {
 	inner, err := txscope.Run(ctx, l.identity(), tokensOf(c.locks), func(ctx context.Context) error { return fn(ctx, l) })
-	if inner.Refused != nil && !errors.Is(err, inner.Refused) {
+	switch {
+	case inner.Refused != nil && !errors.Is(err, inner.Refused):
 		return errors.Join(inner.Refused, err)
-	}
-	if err != nil {
+	case err != nil:
 		return err
-	}
-	for _, l := range inner.Unclaimed {
-		l.Log()
-	}
-	if s.strict && len(inner.Unclaimed) > 0 {
+	case len(inner.Unclaimed) > 0:
 		return fmt.Errorf("fencesql: not committed: %w", inner.Unclaimed[0].Mistake)
+	case ctx.Err() != nil:
+		// fn may have stopped halfway, or its ROLLBACK TO SAVEPOINT may not have been sent.
+		return withEndOf(ctx, errors.New("fencesql: not committed, because the ctx ended before the function returned"))
 	}
 	return nil
 }

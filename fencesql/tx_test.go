@@ -49,11 +49,13 @@ func TestAPermitIsNoWriteLock(t *testing.T) {
 func TestTxRefusesATxInsideATx(t *testing.T) {
 	_, s := newFake(t, Postgres)
 	_, other := newFake(t, Postgres)
-	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, _ *sql.Tx) error {
+	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, tx *sql.Tx) error {
 		require.ErrorIs(t, s.Tx(ctx, nothing), errNested)
 		require.ErrorContains(t, other.Tx(ctx, nothing), "if this is a second database")
 		require.ErrorIs(t, inGoroutine(ctx, other), errNested)
-		require.ErrorIs(t, inGoroutine(locked(ctx, t, "b"), other), errNested)
+		inner := locked(ctx, t, "b")
+		require.NoError(t, s.Claim(inner, tx))
+		require.ErrorIs(t, inGoroutine(inner, other), errNested)
 		return inGoroutine(locked(redlock.Outside(ctx), t, "b"), other)
 	}))
 }
@@ -321,7 +323,7 @@ func TestDeadPooledConnectionsFailNoClaim(t *testing.T) {
 			began := time.Now()
 			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err, "%d dead connections", dead)
-			require.NoError(t, tx.commit(t.Context()))
+			require.NoError(t, tx.commit())
 			require.Zero(t, time.Since(began))
 		})
 	}
@@ -359,7 +361,7 @@ func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 			}
 			require.NoError(t, err, name)
 			require.Equal(t, 2, f.logins, "logins after %s", name)
-			require.NoError(t, tx.commit(t.Context()))
+			require.NoError(t, tx.commit())
 		})
 	}
 }
@@ -392,7 +394,7 @@ func TestTheEndOfATransactionHasItsOwnTimeout(t *testing.T) {
 			tx, err := s.begin(t.Context(), sqlSource{s}, lockless())
 			require.NoError(t, err)
 			began := time.Now()
-			require.ErrorIs(t, tx.commit(t.Context()), want)
+			require.ErrorIs(t, tx.commit(), want)
 			require.Equal(t, 30*time.Second, time.Since(began))
 			time.Sleep(time.Hour)
 			require.Zero(t, s.db.Stats().InUse)

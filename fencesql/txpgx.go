@@ -36,8 +36,7 @@ type PgxCommitter[R Row] interface {
 // dead connections after a restart of the database.
 //
 // fn must neither commit nor roll back tx, not even in a deferred call. It must close its rows and
-// batches, or nothing is committed. It passes the ctx of a further write lock to [ClaimPgx]: see
-// [WithStrict].
+// batches, or nothing is committed. It passes the ctx of a further write lock to [ClaimPgx].
 //
 // fn may set savepoints with tx.Begin or pgx.BeginFunc. It must give these calls the ctx that it
 // receives, and never a shorter one: see [Store.Tx]. A rollback to a savepoint undoes the claims
@@ -159,11 +158,6 @@ func (l *pgxLink[T, R, O]) checkRollback(context.Context) error {
 		return sql.ErrTxDone
 	}
 	return nil
-}
-
-func (l *pgxLink[T, R, O]) wasOpen() bool {
-	wire := pgxWireOf(l.tx)
-	return wire != nil && wire.TxStatus() != pgxIdle
 }
 
 func (l *pgxLink[T, R, O]) commit(ctx context.Context) error { return l.tx.Commit(ctx) }

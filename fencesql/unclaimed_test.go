@@ -4,8 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"io"
-	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,10 +22,10 @@ type inside struct {
 	claim      func(context.Context) error
 }
 
-// strictTx runs fn in a strict Tx under a lock on "payer", and checks that it is committed if and
+// payerTx runs fn in a Tx under a lock on "payer", and checks that it is committed if and
 // only if it returns nil.
-func strictTx(t *testing.T, fn func(inside) error) error {
-	f, s := newFake(t, Postgres, WithStrict())
+func payerTx(t *testing.T, fn func(inside) error) error {
+	f, s := newFake(t, Postgres)
 	pool := newPool(t)
 	err := pool.Do(t.Context(), "payer", func(outer context.Context) error {
 		return s.Tx(outer, func(ctx context.Context, tx *sql.Tx) error {
@@ -44,7 +42,7 @@ func elsewhere(fn func() error) error {
 	return <-result
 }
 
-func TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
+func TestTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
 	for name, fn := range map[string]func(inside) error{
 		"Do": func(in inside) error {
 			return in.pool.Do(in.ctx, "payee", idle)
@@ -78,14 +76,14 @@ func TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
 			return err
 		},
 	} {
-		err := strictTx(t, fn)
+		err := payerTx(t, fn)
 		require.ErrorContains(t, err, notClaimed, name)
 		require.ErrorContains(t, err, `"payee"`, name)
 		require.ErrorContains(t, err, "unclaimed_test.go:", name)
 	}
 }
 
-func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
+func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 	for name, fn := range map[string]func(inside) error{
 		"claimed": func(in inside) error {
 			return in.pool.Do(in.ctx, "payee", in.claim)
@@ -119,12 +117,12 @@ func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 			return elsewhere(func() error { return in.pool.Do(in.outer, "payee", idle) })
 		},
 	} {
-		require.NoError(t, strictTx(t, fn), name)
+		require.NoError(t, payerTx(t, fn), name)
 	}
 }
 
 func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
-	_, s := newFake(t, Postgres, WithStrict())
+	_, s := newFake(t, Postgres)
 	var inner context.Context
 	require.NoError(t, s.Tx(locked(t.Context(), t, "payer"), func(ctx context.Context, tx *sql.Tx) error {
 		inner = locked(ctx, t, "payee")
@@ -133,9 +131,9 @@ func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
 	require.NoError(t, s.Tx(inner, nothing), "the first Tx has returned")
 }
 
-func TestAStrictTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
-	_, s := newFake(t, Postgres, WithStrict())
-	_, other := newFake(t, Postgres, WithStrict())
+func TestTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	_, other := newFake(t, Postgres)
 	leader := locked(t.Context(), t, "leader")
 	require.NoError(t, s.Tx(leader, func(context.Context, *sql.Tx) error {
 		return elsewhere(func() error {
@@ -146,7 +144,7 @@ func TestAStrictTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
 
 func TestAFailedClaimFailsItsTx(t *testing.T) {
 	for _, result := range []error{nil, io.EOF} {
-		err := strictTx(t, func(in inside) error {
+		err := payerTx(t, func(in inside) error {
 			require.ErrorIs(t, in.claim(t.Context()), errNoLock)
 			return result
 		})
@@ -165,26 +163,6 @@ func TestClaimRefusesAnotherTransactionInsideATx(t *testing.T) {
 		return nil
 	}))
 	require.Equal(t, []string{"BEGIN", "ROLLBACK"}, f.sent)
-}
-
-func TestThePoolLogsAnUnclaimedLockOnceForEachLineAndTxCommits(t *testing.T) {
-	var log strings.Builder
-	pool := newLoggingPool(t, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})))
-	_, s := newFake(t, Postgres)
-	ctx := locked(t.Context(), t, "payer")
-	for _, payee := range []string{"a", "b", "c"} {
-		require.NoError(t, s.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			require.NoError(t, pool.Do(ctx, "claimed", func(ctx context.Context) error { return s.Claim(ctx, tx) }))
-			require.NoError(t, pool.Do(ctx, payee, idle))
-			return pool.Do(ctx, "fees", idle)
-		}), "programs without WithStrict may take unrelated locks")
-		require.Equal(t, io.EOF, s.Tx(ctx, func(ctx context.Context, _ *sql.Tx) error {
-			return pool.Do(ctx, "rolled back", func(context.Context) error { return io.EOF })
-		}))
-	}
-	require.NoError(t, pool.Close())
-	require.Equal(t, 2, strings.Count(log.String(), notClaimed), "lines in the log: %s", &log)
-	require.Contains(t, log.String(), "take it before the Tx and give Tx its ctx, call Store.Claim or ClaimPgx with that ctx, or use Outside(ctx)")
 }
 
 func TestUnwrapFindsOnlyAnEmbeddedTransaction(t *testing.T) {

@@ -160,7 +160,7 @@ func TestPostgresGetsOneMoreStatementForAnyNumberOfResources(t *testing.T) {
 		}
 		for _, n := range []int{1, 100} {
 			statements = 0
-			require.NoError(t, s.newStore(db, fencesql.WithStrict()).Tx(s.own(numbered(n)...), add(1)))
+			require.NoError(t, s.newStore(db).Tx(s.own(numbered(n)...), add(1)))
 			require.Equal(t, plain+added, statements, "statements")
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -148,12 +147,33 @@ func TestOnlyASharedLockOfTheDatabaseKeepsASlowPaymentOutOfAClose(t *testing.T) 
 	})
 }
 
-func TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss(t *testing.T) {
+// The function stops between the debit and the credit, and returns nil.
+func TestNothingIsCommittedAfterAHangUpOrALoss(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
 		ctx, hangUp := context.WithCancel(s.own(resource))
-		require.NoError(t, s.store.Tx(ctx, then(add(1), hangUp)), "the caller has cancelled the commit")
+		err := s.store.Tx(ctx, then(add(-1), hangUp))
+		require.EqualValues(t, 100, s.balance(), "half a transfer")
+		require.ErrorIs(t, err, context.Canceled)
+		require.Equal(t, rolledBack, outcomeOf(err))
+
 		held := redlock.FromContext(s.own(resource)).Context()
-		require.NoError(t, s.store.Tx(held, then(add(1), func() { s.lose(held) })))
+		err = s.store.Tx(held, then(add(-1), func() { s.lose(held) }))
+		require.EqualValues(t, 100, s.balance(), "half a transfer")
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.NotErrorIs(t, err, context.Canceled)
+	})
+}
+
+func TestAHangUpDoesNotInterruptTheCommit(t *testing.T) {
+	on(t, networked, func(t *testing.T, s *site) {
+		g := s.newGate()
+		ctx, hangUp := context.WithCancel(s.own(resource))
+		commit, result := g.hold(func() error { return s.newStore(g.db).Tx(ctx, add(1)) })
+		hangUp()
+		next := background(func() error { return s.store.Tx(s.own(resource), add(1)) })
+		s.awaitWaiters(1)
+		commit.deliver()
+		require.NoError(t, errors.Join(result(), next()), "the caller has cancelled the commit")
 		require.EqualValues(t, 102, s.balance())
 	})
 }
@@ -267,10 +287,10 @@ func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 	})
 }
 
-// Drivers hang up when a ctx ends during a statement. Only pgx still tells whether the transaction
-// was open before that.
+// Drivers hang up when a ctx ends during a statement. pgx still tells whether the transaction was
+// open before that.
 func TestAnInterruptedStatementHidesNoCommitOfAFunctionThatReturnsNil(t *testing.T) {
-	onEach(t, []backend{onPgx, onPq, onWrapped, onNative, onNativeConn}, func(t *testing.T, s *site) {
+	onEach(t, []backend{onPgx, onNative, onNativeConn}, func(t *testing.T, s *site) {
 		s.exec("INSERT INTO wallet VALUES (2, 0)")
 		rival, err := s.db.Begin()
 		require.NoError(t, err)
@@ -301,25 +321,7 @@ func TestAnInterruptedStatementHidesNoCommitOfAFunctionThatReturnsNil(t *testing
 
 		err = interruptAfter("SELECT 1")
 		require.EqualValues(t, 101, s.balance())
-		require.Equal(t, s.driver != onPgx.driver, errors.Is(err, fencesql.ErrCommitUnknown), err)
-	})
-}
-
-func TestTheIdleLimitIsNamedAlsoAfterTheContextHasEnded(t *testing.T) {
-	onEach(t, []backend{onPgx, onPq, onBun, onWrapped, onNative}, func(t *testing.T, s *site) {
-		ctx, hangUp := context.WithCancel(s.own(resource))
-		defer hangUp()
-		err := s.newStore(s.db, fencesql.WithIdleLimit(time.Second)).Tx(ctx, func(ctx context.Context, tx txn) error {
-			defer hangUp()
-			require.NoError(t, add(1)(ctx, tx))
-			s.exec("UPDATE wallet SET cents = cents") // waits until the database has ended ours
-			return nil
-		})
-		require.EqualValues(t, 100, s.balance())
-		require.ErrorContains(t, err, "WithIdleLimit")
-		if s.driver == onPgx.driver || strings.Contains(err.Error(), "25P03") { // lib/pq drops that code
-			require.NotErrorIs(t, err, fencesql.ErrCommitUnknown)
-		}
+		require.NotErrorIs(t, err, fencesql.ErrCommitUnknown)
 	})
 }
 

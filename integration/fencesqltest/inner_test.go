@@ -38,7 +38,7 @@ func TestNobodyIsCreditedWithoutAPayee(t *testing.T) {
 func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 	on(t, levels, func(t *testing.T, s *site) {
 		const payments = 25
-		store := s.newStore(s.db, fencesql.WithStrict())
+		store := s.newStore(s.db)
 		var workers []func() error
 		for w := range 2 {
 			payer, pool := s.own(fmt.Sprint("payer", w)), s.newPool()
@@ -91,9 +91,9 @@ func TestAClaimInsideTxRefusesASnapshotThatIsTooOld(t *testing.T) {
 	})
 }
 
-func TestAStrictTxWithAnUnclaimedLockCommitsNothing(t *testing.T) {
+func TestATxWithAnUnclaimedLockCommitsNothing(t *testing.T) {
 	on(t, drivers, func(t *testing.T, s *site) {
-		err := s.newStore(s.db, fencesql.WithStrict()).Tx(s.own("payer"), underLock(s.pool, add(1)))
+		err := s.newStore(s.db).Tx(s.own("payer"), underLock(s.pool, add(1)))
 		require.ErrorContains(t, err, "call Store.Claim")
 		require.Equal(t, rolledBack, outcomeOf(err))
 		require.EqualValues(t, 100, s.balance())

@@ -162,7 +162,7 @@ func TestClaimFencesATransactionOfSqlx(t *testing.T) {
 
 func TestClaimInsideTxKnowsTheTransactionInAWrapper(t *testing.T) {
 	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
-		store := s.newStore(s.db, fencesql.WithStrict())
+		store := s.newStore(s.db)
 		require.NoError(t, store.Tx(s.own("payer"), underLock(s.pool, func(ctx context.Context, tx txn) error {
 			return store.Store.Claim(ctx, &sqlx.Tx{Tx: tx.(sqlTxn).Tx})
 		})))

@@ -114,7 +114,7 @@ type tracedTx struct {
 
 func TestClaimPgxKnowsItsTransactionInASavepointOrAWrapper(t *testing.T) {
 	on(t, natives, func(t *testing.T, s *site) {
-		store := s.newStore(s.db, fencesql.WithStrict())
+		store := s.newStore(s.db)
 		credit := natively(underLock(s.pool, claimed(store, add(1))))
 		require.NoError(t, store.Tx(s.own("payer"), func(ctx context.Context, tx txn) error {
 			return errors.Join(

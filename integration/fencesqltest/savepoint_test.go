@@ -160,26 +160,17 @@ func TestTxPgxNeverCommitsHalfASavepoint(t *testing.T) {
 	})
 }
 
-func TestOnPostgresHalfASavepointInSQLIsNeverCommitted(t *testing.T) {
-	on(t, postgreses, func(t *testing.T, s *site) {
+func TestHalfASavepointInSQLIsNeverCommitted(t *testing.T) {
+	on(t, drivers, func(t *testing.T, s *site) {
 		requireCancelled(t, s.atEveryStep(func(_, ctx context.Context, b *bookings) error { return s.store.Tx(ctx, b.withSQL) }))
 	})
 }
 
-func TestOnPostgresHalfANestedTransactionOfGORMIsNeverCommitted(t *testing.T) {
+func TestHalfANestedTransactionOfGORMIsNeverCommitted(t *testing.T) {
 	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
 		db := s.openGORM()
 		requireCancelled(t, s.atEveryStep(func(_, ctx context.Context, b *bookings) error {
 			return snippets.GORM(ctx, s.store.Store, db, func(_ context.Context, tx *gorm.DB) error { return b.withGORM(tx) })
-		}))
-	})
-}
-
-// This is the manual's rule for the other databases.
-func TestAFunctionThatReturnsTheErrorOfItsContextCommitsNoHalfSavepoint(t *testing.T) {
-	on(t, []backend{onMariaDB, onSQLite}, func(t *testing.T, s *site) {
-		requireCancelled(t, s.atEveryStep(func(_, ctx context.Context, b *bookings) error {
-			return s.store.Tx(ctx, func(ctx context.Context, tx txn) error { return errors.Join(b.withSQL(ctx, tx), ctx.Err()) })
 		}))
 	})
 }
@@ -204,17 +195,7 @@ func TestHalfASavepointAfterALossSaysSo(t *testing.T) {
 		})
 		require.EqualValues(t, 100, s.balance())
 		require.ErrorIs(t, err, redlock.ErrLost)
-		require.ErrorContains(t, err, "not committed, because the ctx has ended, and a savepoint")
-	})
-}
-
-func TestSavepointsThatAreReleasedAreCommittedAfterAHangUp(t *testing.T) {
-	on(t, natives, func(t *testing.T, s *site) {
-		ctx, hangUp := context.WithCancel(s.own(resource))
-		require.NoError(t, s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
-			defer hangUp()
-			return pgx.BeginFunc(ctx, tx.(pgxTxn), func(tx pgx.Tx) error { return add(1)(ctx, pgxTxn{tx}) })
-		}))
-		require.EqualValues(t, 101, s.balance())
+		require.NotErrorIs(t, err, context.Canceled)
+		require.ErrorContains(t, err, "not committed, because the ctx ended")
 	})
 }

@@ -6,9 +6,8 @@ const (
 	txpgx        = "fencesql/txpgx.go"
 	txscope      = "internal/txscope/txscope.go"
 
-	refusesUnclaimed = "TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed"
-	acceptsOthers    = "TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne"
-	logsUnclaimed    = "TestThePoolLogsAnUnclaimedLockOnceForEachLineAndTxCommits"
+	refusesUnclaimed = "TestTxRefusesAWriteLockThatItsFunctionHasNotClaimed"
+	acceptsOthers    = "TestTxAcceptsLocksThatNeedNoClaimOrHaveOne"
 )
 
 // fencesqlMutants are killed on a fake driver, in milliseconds.
@@ -42,7 +41,7 @@ var fencesqlMutants = []mutant{
 		check{fencesql, "TestOnlyACommitWithoutAClearAnswerIsUnknown", "errors.Is(err, ErrCommitUnknown)"}},
 	{"fencesql takes a late commit for a refused one",
 		one("fencesql/transaction.go", "errors.Is(err, errNoAnswer)", "false"),
-		check{fencesql, "TestTheEndOfATransactionHasItsOwnTimeout", "tx.commit(t.Context())"}},
+		check{fencesql, "TestTheEndOfATransactionHasItsOwnTimeout", "tx.commit()"}},
 	{"fencesql trusts a commit of pgx that it has cancelled",
 		one(txpgx, "err == nil || errors.Is", "errors.Is"),
 		check{fencesql, "TestACommitOfPgxThatSucceedsAfterItsCancellationIsUnknown", "ErrCommitUnknown"}},
@@ -55,21 +54,9 @@ var fencesqlMutants = []mutant{
 	{"fencesql restores autocommit in an open transaction",
 		one("fencesql/sqllink.go", "!finished || ", ""),
 		check{fencesql, "TestAutocommitIsNotRestoredAfterAFailedRollback", "that would commit"}},
-	{"fencesql commits an unclaimed lock under WithStrict",
-		one("fencesql/tx.go", "s.strict && ", "false && "),
+	{"fencesql commits an unclaimed lock",
+		one("fencesql/tx.go", "len(inner.Unclaimed) > 0", "false"),
 		check{fencesql, refusesUnclaimed, "notClaimed"}},
-	{"fencesql refuses an unclaimed lock by default",
-		one("fencesql/tx.go", "s.strict && ", ""),
-		check{fencesql, logsUnclaimed, "may take unrelated locks"}},
-	{"fencesql does not log an unclaimed lock",
-		one("fencesql/tx.go", "l.Log()", "_ = l"),
-		check{fencesql, logsUnclaimed, "lines in the log"}},
-	{"fencesql logs an unclaimed lock each time",
-		one("unclaimed.go", "\"unclaimed \"+at", "l.Token()"),
-		check{fencesql, logsUnclaimed, "lines in the log"}},
-	{"fencesql logs only one line of code",
-		one("unclaimed.go", "\"unclaimed \"+at", "\"unclaimed\""),
-		check{fencesql, logsUnclaimed, "lines in the log"}},
 	{"fencesql overlooks a lock in another goroutine",
 		one(txscope, "if s := marked(ctx, tokens); s != nil", "if s := marked(ctx, tokens); false"),
 		check{fencesql, refusesUnclaimed, "another goroutine"}},
@@ -87,7 +74,7 @@ var fencesqlMutants = []mutant{
 		check{fencesql, "TestALockFromInsideATxServesTheNextOne", "the first Tx has returned"}},
 	{"fencesql guesses between two transactions under one lock",
 		one(txscope, " || slices.ContainsFunc(running.scopes[i+1:], match)", ""),
-		check{fencesql, "TestAStrictTxIsNotRefusedForALockOfAnotherDatabasesTx", "it has taken no lock"}},
+		check{fencesql, "TestTxIsNotRefusedForALockOfAnotherDatabasesTx", "it has taken no lock"}},
 	{"fencesql wants a claim under Outside",
 		one(txscope, "ok && s.isUnder(tokens)", "ok"),
 		check{fencesql, acceptsOthers, "Outside"}},
@@ -175,7 +162,7 @@ var databaseMutants = []mutant{
 		check{fencesqltest, "TestPruneSparesARowThatIsClaimedMeanwhile", "a fresh row was pruned"}},
 	{"fencesql lets the caller cancel the commit",
 		one("fencesql/sqllink.go", "context.WithoutCancel(ctx)", "ctx"),
-		check{fencesqltest, "TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss", "the caller has cancelled the commit"}},
+		check{fencesqltest, "TestAHangUpDoesNotInterruptTheCommit", "the caller has cancelled the commit"}},
 	{"fencesql takes a lost answer for a refused commit",
 		one("fencesql/transaction.go", "sent && !t.store.dialect.refusesCommit(err)", "false"),
 		check{fencesqltest, "TestTheNextTxSettlesAnUnknownCommit", "ErrCommitUnknown"}},
@@ -258,14 +245,11 @@ var databaseMutants = []mutant{
 		one("fencesql/transaction.go", "t.idleLimit == 0 || ", "true || "),
 		check{fencesqltest, "TestAnIdleTransactionGetsAnErrorThatNamesTheLimit", "its idle limit"}},
 	{"fencesql commits half a savepoint",
-		one("fencesql/transaction.go", "caller.Err() != nil", "false"),
+		one("fencesql/tx.go", "case ctx.Err() != nil:", "case false:"),
 		check{fencesqltest, "TestTxPgxNeverCommitsHalfASavepoint/native-pool", "debits, credits and entries"}},
-	{"fencesql refuses a savepoint that was rolled back while the ctx was live",
-		one("fencesql/transaction.go", "caller.Err() != nil", "true"),
-		check{fencesqltest, "TestTxPgxNeverCommitsHalfASavepoint/native-pool", "the ctx has not ended"}},
 	{"fencesql lets the caller cancel the commit of pgx",
 		one(txpgx, "context.WithoutCancel(ctx)", "ctx"),
-		check{fencesqltest, "TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss/native-pool", "the caller has cancelled the commit"}},
+		check{fencesqltest, "TestAHangUpDoesNotInterruptTheCommit/native-pool", "the caller has cancelled the commit"}},
 	{"fencesql commits the caller's transaction on a connection of pgx",
 		one(txpgx, "from.single.TxStatus() != pgxIdle", "false"),
 		check{fencesqltest, "TestTxPgxRefusesAConnectionThatIsInATransaction", "the caller's transaction was committed"}},

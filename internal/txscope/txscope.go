@@ -37,8 +37,7 @@ type Outcome struct {
 // Lock is a write lock that was taken inside a transaction.
 type Lock struct {
 	Token   string
-	Mistake error  // what is wrong if it stays unclaimed, and the cures
-	Log     func() // has the lock's pool report Mistake
+	Mistake error // what is wrong if it stays unclaimed, and the cures
 }
 
 // running has the scopes whose function has not returned. There is at most one for each open
