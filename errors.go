@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,8 +36,8 @@ var (
 	// wait. To fail at startup instead, call Pool.Ready.
 	ErrSettings = errors.New("redlock: other clients of these nodes have other settings")
 	// ErrWithin means that the call would wait for itself: its ctx already carries a lock of the
-	// same pool on a requested resource. The error also matches ErrHeld, but is not a *QuorumError.
-	ErrWithin error = withinError{}
+	// same pool on a requested resource. The error is not a *QuorumError.
+	ErrWithin = errors.New("redlock: the call would wait for itself")
 	// ErrTooManyWaiters means that WithMaxWaiters allows no more calls to wait for the resource.
 	ErrTooManyWaiters = errors.New("redlock: too many waiters")
 	// ErrHandoffSpent means that the string given to Pool.Adopt was already used, or has expired.
@@ -50,21 +51,16 @@ var (
 // notBegun lists the errors that promise that the work has not begun.
 var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued, errNotAsked}
 
-type withinError struct{}
-
-func (withinError) Error() string        { return "redlock: the call would wait for itself" }
-func (withinError) Is(target error) bool { return target == ErrHeld }
-
 // These errors are about a lock that was held, so the work may have begun.
 var (
 	// ErrLost means that the lock is lost: stop the work. Part of the work may have been done, so
-	// check before you retry. The error is a *LostError that says why. Joined with the work's own
-	// error, it often also matches context.Canceled, which then means no shutdown: see Pool.Do.
+	// check before you retry. The error is a *LostError that says why. It never matches
+	// context.Canceled, although a loss cancels the work's ctx.
 	ErrLost = errors.New("redlock: lock lost")
 	// ErrNotExtended means that no majority confirmed an Extend, or that its ctx ended first. The
 	// lock is still held, and its deadline is no earlier than before.
 	ErrNotExtended = errors.New("redlock: not extended")
-	// ErrUnlocked means that Unlock or Pool.Close released the lock. This is not a loss.
+	// ErrUnlocked means that Unlock or Pool.Close ended the lock. This is not a loss.
 	ErrUnlocked = errors.New("redlock: unlocked")
 	// ErrHandedOver means that Handoff ended this handle. Err, Extend and context.Cause return it;
 	// Unlock returns nil. The error also matches ErrUnlocked.
@@ -339,15 +335,37 @@ func (e *workError) As(target any) bool {
 
 // afterWork returns the error of Do or Lead after the user's function has returned err. It hides
 // matches such as ErrHeld, which would claim that the function never ran. ended is why the lock
-// ended, or nil; it is joined to err if it matches ErrLost.
+// ended, or nil; it is joined to err if it matches ErrLost. A loss hides context.Canceled, which
+// would claim a shutdown.
 func afterWork(err, ended error) error {
 	if slices.ContainsFunc(notBegun, func(e error) bool { return errors.Is(err, e) }) {
 		err = &workError{err}
 	}
-	if !errors.Is(ended, ErrLost) || errors.Is(err, ended) {
+	if errors.Is(ended, ErrLost) && !errors.Is(err, ended) {
+		err = errors.Join(err, ended)
+	}
+	if errors.Is(err, ErrLost) && errors.Is(err, context.Canceled) {
+		return reason.NotCanceled{Err: err}
+	}
+	return err
+}
+
+// lossOf returns the loss of a lock that has ended ctx; nil if ctx has not ended, or for another
+// reason.
+func lossOf(ctx context.Context) error {
+	if cause := context.Cause(ctx); errors.Is(cause, ErrLost) {
+		return cause
+	}
+	return nil
+}
+
+// afterWait returns the error of a call that got no lock. If the loss of an enclosing lock has
+// cancelled the call, that loss takes the place of context.Canceled and of the refusal.
+func afterWait(ctx context.Context, err error) error {
+	if !errors.Is(err, context.Canceled) || lossOf(ctx) == nil {
 		return err
 	}
-	return errors.Join(err, ended)
+	return reason.Settled{Err: fmt.Errorf("%w; that has ended this call: %v", lossOf(ctx), err)}
 }
 
 // usageError returns the error for a mistake in a call's arguments. The message should say what to

@@ -142,14 +142,24 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 }
 
 // hold returns the error for a failure to keep a lock's keys for the rest of its minimum hold, or
-// nil if f is nil.
-func (x explainer) hold(f *lease.Failure) error {
+// nil if the finished round r has not failed.
+func (x explainer) hold(r *lease.Round) error {
+	f := r.HoldFailure()
 	if f == nil {
 		return nil
 	}
 	e := x.failure(f)
-	e.Op, e.verdict = protocol.Hold.String(), holdNotStoredError{}
+	e.Op, e.verdict = protocol.Hold.String(), holdNotStored(r.Acquisition)
 	return (*unconfirmed)(e)
+}
+
+// holdNotStored returns the error for keys whose final expiry too few nodes have set. Without a
+// minimum hold, that only makes them stay longer.
+func holdNotStored(a *lease.Acquisition) error {
+	if a.MinHold == 0 {
+		return ErrNotReleased
+	}
+	return holdNotStoredError{}
 }
 
 // holdNotStoredError is ErrNotReleased for an Unlock within the minimum hold.

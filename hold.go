@@ -58,7 +58,7 @@ func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 		r = p.ask(r.Acquisition.Renewal(lease.ToKeep))
 		_ = p.awaitRenewal(context.Background(), r, stop)
 	}
-	return p.explain.hold(r.HoldFailure())
+	return p.explain.hold(r)
 }
 
 // recordDone records on the nodes that no work relies on the lock beyond the default TTL, although

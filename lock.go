@@ -14,15 +14,15 @@ import (
 // never becomes valid again: call Pool.Lock for a new one. If you drop the handle without Unlock,
 // the pool warns you, but keeps the lock until the pool is closed, because the work may go on.
 //
-// The zero Lock and the nil handle of a failed call hold nothing, and behave like a lock that was
-// unlocked. For mocks, redlocktest.HeldLock returns a held Lock.
+// The zero Lock and the nil handle of a failed call hold nothing. They behave like a lock that was
+// unlocked, except that Unlock fails. For mocks, redlocktest.HeldLock returns a held Lock.
 type Lock struct {
 	pool   *Pool           // read-only once the caller has the handle, like ctx
 	ctx    context.Context // of the acquiring call; Lock.runPromised may add a value
 	handle lease.Handle
 }
 
-var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
+var errZeroLock = fmt.Errorf("%w: a nil or zero Lock holds nothing; check the error of the call that returned it, or in a mock use redlocktest.HeldLock", ErrUnlocked)
 
 // isZero reports whether l is nil or the zero Lock.
 func (l *Lock) isZero() bool { return l == nil || l.pool == nil }
@@ -82,7 +82,8 @@ func (l *Lock) Fence() uint64 {
 
 // Context returns a context that ends when the lock is lost or unlocked. Pass it to the work that
 // the lock protects. context.Cause says why it has ended, as [Lock.Err] does. The context's Err is
-// [context.Canceled] even after a loss, so do not take that error for a shutdown.
+// [context.Canceled] even after a loss, so do not take that error for a shutdown. [Lock.Do] tells
+// the two apart.
 //
 // The context has the values of the ctx passed to [Pool.Lock], but not its deadline or
 // cancellation. [FromContext] finds the lock in it. With [WithGrace], the context ends before the

@@ -46,8 +46,17 @@ func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time
 	return t, nil
 }
 
-// leaderGrace is the longest default grace of Lead.
-const leaderGrace = 5 * time.Second
+// longestDefaultGrace limits the grace of a call without WithGrace.
+const longestDefaultGrace = 5 * time.Second
+
+// writeGraceFor returns how long work may go on after the caller's ctx has ended, and how long the
+// keys stay after the work was interrupted; see grace.go.
+func (o *lockOptions) writeGraceFor(t *lease.Terms) time.Duration {
+	if o.grace.set {
+		return o.grace.d
+	}
+	return min(t.TTL/3, longestDefaultGrace)
+}
 
 // graceFor returns how long before the lock's deadline its work is told to stop: WithGrace, or the
 // default of Lead. The grace must leave time to work before the lock ends (limit), and time to
@@ -59,7 +68,7 @@ func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
 	}
 	switch grace := o.grace.d; {
 	case !o.grace.set && o.leads && !t.IsLease():
-		return min(t.TTL/3, limit/3, leaderGrace, most), nil
+		return min(o.writeGraceFor(t), limit/3, most), nil
 	case grace >= limit:
 		return 0, usageError("WithGrace(%v) leaves no time to work, for WithLease or WithMaxHold ends the lock after %v: shorten the grace, or raise "+
 			"that limit", grace, limit)

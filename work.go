@@ -14,9 +14,14 @@ import (
 // Do waits for the resource as [Pool.Lock] does, runs fn under the lock, and returns fn's error.
 // It unlocks when fn returns or panics.
 //
-// fn's ctx ends when the lock is lost or the pool is closed, and by default also when the caller's
-// ctx ends. A cancelled write may still reach the database after the unlock. So for work that
-// moves money, use [WithRunToCompletion] or package fencesql, and preferably both.
+// fn's ctx ends when the lock is lost or the pool is closed. It also ends with the caller's ctx,
+// but one grace later (see [WithGrace]), and its deadline is later by as much. So a payment
+// finishes although its caller has hung up, and long or hung work still stops.
+//
+// fn is interrupted if it fails with a cancellation or a timeout, or after its ctx has ended. Its
+// last write may then still be under way, so Do returns at once, but others are kept out for one
+// more grace, even if the process exits. This prolongs no lease, and does not apply to read locks,
+// permits, and the errors of a wait for a further lock or of package fencesql.
 //
 // The error says whether fn ran:
 //
@@ -24,12 +29,9 @@ import (
 //     invalid argument, it did not. If fn itself returns one of the named errors, Do hides that
 //     match from errors.Is and errors.As.
 //   - After [ErrLost], it may have run, and the lock did not last. Check what was done before you
-//     retry. An error from fn is joined with the [*LostError].
+//     retry. An error from fn is joined with the [*LostError], and never matches
+//     [context.Canceled]. The same goes for a fn that fails because an enclosing lock was lost.
 //   - Any other error is fn's own.
-//
-// To recognise a shutdown or a caller who has left, test Err of the ctx that you gave to Do. Do not
-// test the error for [context.Canceled]: a lost lock cancels fn's ctx, so fn's error often matches
-// that, too. After ErrLost the work may be partly done, even if your ctx has also ended.
 //
 // In [rare cases], such as under a reentrant lock, Do misses a loss since the last renewal. Only a
 // fencing token ([Lock.Fence]) rules out a late write.
@@ -56,12 +58,13 @@ const firstPause = time.Second
 // errors. fn should work until its ctx ends. If fn returns earlier, even with an error, Lead
 // releases the lock and returns fn's result. The process then no longer campaigns, so call Lead in
 // a loop, as the example does, or exit. When the caller's ctx ends or [Pool.Shutdown] is called,
-// Lead ends fn's ctx and returns fn's result.
+// Lead ends fn's ctx at once, and returns fn's result. fn should return nil if it has stopped in
+// good order: after an error it counts as interrupted, and the next leader waits for a grace.
 //
 // If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
-// lock does, so that fn can stop before another process leads. For Lead, [WithGrace] defaults to a
-// third of the TTL or of WithMaxHold, and at most 5 s; a lease has no default grace. After a grace
-// period, or any other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
+// lock does, so that fn can stop before another process leads. Without [WithGrace], that period is
+// at most a third of WithMaxHold, and a lease has none. After a grace period, or any other loss of
+// the lock, Lead waits for fn to return, pauses, and campaigns again.
 //
 // Each run of fn has a higher fencing token, FromContext(ctx).Fence(). Send it with each write.
 //
@@ -74,6 +77,8 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	if ctx == nil {
 		return errNilContext
 	}
+	p.life.Working.Add()
+	defer p.life.Working.Done()
 	term, resign := context.WithCancel(ctx)
 	defer resign()
 	defer context.AfterFunc(p.leading, resign)()
@@ -97,7 +102,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return unlessLed(err)
 		}
 		began := p.clock.Mono()
-		err = l.run(term, fn)
+		err = l.runUntil(term, fn)
 		if err == ErrClosed { // fn did not run
 			return unlessLed(err)
 		}
@@ -124,19 +129,28 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 }
 
 // Do runs fn under a lock that you already hold, and returns fn's error as Pool.Do does. fn gets
-// the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock,
-// and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns
-// Err without running fn.
+// the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock.
+// If fn was interrupted, Unlock leaves the resource taken until a grace has passed, as Pool.Do
+// does. If the lock has already ended, Do returns Err without running fn.
 func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {
 		return err
 	}
-	defer func() { err = afterWork(err, l.endWork(err)) }()
-	return l.watchWork(l.Context(), fn)
+	l.pool.life.Working.Add()
+	defer l.pool.life.Working.Done()
+	work := l.Context()
+	err = errPanicked
+	defer func() { err = l.endWork(work, err, l.isInterrupted(work, err)) }()
+	return l.watchWork(work, fn)
 }
+
+// errPanicked stands for the result of a function that does not return. No caller gets it.
+var errPanicked = errors.New("redlock: the function has panicked")
 
 // do is Do and MultiDo, once their options are parsed.
 func (p *Pool) do(ctx context.Context, resources []string, fn func(ctx context.Context) error, call *lockOptions) error {
+	p.life.Working.Add()
+	defer p.life.Working.Done()
 	l, err := p.lock(ctx, resources, blocking, call)
 	if err != nil {
 		return err
@@ -148,41 +162,34 @@ func (p *Pool) do(ctx context.Context, resources []string, fn func(ctx context.C
 	return l.runForCaller(ctx, fn)
 }
 
-// runForCaller runs fn under l, lets the caller's ctx cancel it, and unlocks. It warns if fn fails
-// after ctx has ended, because a cancelled write may land after the unlock.
-func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
-	own, stop := context.WithCancel(ctx) // see run
-	defer stop()
-	return l.run(own, func(work context.Context) error {
-		err := fn(work)
-		if err != nil && ctx.Err() != nil && !errors.Is(context.Cause(work), ErrLost) {
-			l.warnOfCut()
-		}
-		return err
-	})
+// runToCompletion runs fn under l, does not let the caller's ctx cancel it, and unlocks.
+func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
+	work, cancel := context.WithCancelCause(l.in(context.WithoutCancel(ctx)))
+	if outers := AllFromContext(ctx); len(outers) > 0 {
+		defer cancelOnLoss(outers, work, cancel)()
+	}
+	return l.run(work, cancel, fn)
 }
 
-// runToCompletion runs fn under l, does not let the caller's ctx cancel it, and unlocks. The loss
-// of an enclosing lock, one that ctx carries, still cancels fn. That lock's grace period
-// (WithGrace) does not, because it is the time for fn to finish.
-func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
-	detached, outers := context.WithoutCancel(ctx), AllFromContext(ctx)
-	if len(outers) == 0 {
-		return l.run(detached, fn)
-	}
-	work, cancel := context.WithCancelCause(detached)
-	defer cancel(nil)
+// cancelOnLoss cancels work if one of the enclosing locks is lost, until stop is called. Their
+// grace period (WithGrace) does not count, because it is the time for the work to finish.
+func cancelOnLoss(outers []*Lock, work context.Context, cancel context.CancelCauseFunc) (stop func()) {
+	var watches []func() bool
 	for _, outer := range outers {
 		if err := outer.Err(); errors.Is(err, ErrLost) {
 			cancel(err)
 		}
-		defer context.AfterFunc(outer.Context(), func() {
+		watches = append(watches, context.AfterFunc(outer.Context(), func() {
 			if err := outer.awaitLoss(work.Done()); err != nil {
 				cancel(err)
 			}
-		})()
+		}))
 	}
-	return l.run(work, fn)
+	return func() {
+		for _, unwatch := range watches {
+			unwatch()
+		}
+	}
 }
 
 // awaitLoss waits to see whether a lock whose Context has ended is really lost, because Unlock and
@@ -207,27 +214,35 @@ func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	}
 }
 
-// run calls fn with a context that ends with ctx or with the lock, and then unlocks.
+// runUntil runs fn under l with a context that ends with ctx, and unlocks.
+func (l *Lock) runUntil(ctx context.Context, fn func(ctx context.Context) error) error {
+	work, cancel := context.WithCancelCause(l.in(ctx))
+	return l.run(work, cancel, fn)
+}
+
+// run calls fn with work, which carries l, and then unlocks. The end of the lock cancels work.
 //
-// ctx must be one that we have derived from the caller's. Bind has the new context cancelled under
-// the lock's mutex, and a cancellation calls methods of the parent, so the caller's implementation
-// of Context would run there.
-func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
+// The parent of work must be a context of our own. Bind has work cancelled under the lock's mutex,
+// and a cancellation calls methods of the parent, so the caller's implementation of Context would
+// run there.
+func (l *Lock) run(work context.Context, cancel context.CancelCauseFunc, fn func(ctx context.Context) error) (err error) {
+	defer cancel(nil)
 	if l.beginWork() != nil {
 		// Nobody else has the handle yet, so only a loss or Close can have ended it.
-		return cmp.Or(l.Unlock(ctx), ErrClosed)
+		return cmp.Or(l.Unlock(work), ErrClosed)
 	}
+	err = errPanicked
 	defer func() {
+		interrupted := l.isInterrupted(work, err)
+		cancel(context.Canceled)
 		l.pool.checkDeadline(l.acquisition())
 		// End the handle. The unlock follows in endWork, once no function runs under l (see
 		// Lock.Do).
 		l.handle.Retire(ErrUnlocked)
-		err = afterWork(err, l.endWork(err))
+		err = l.endWork(work, err, interrupted)
 	}()
-	inner, cancel := context.WithCancelCause(l.in(ctx))
-	defer cancel(context.Canceled)
 	l.handle.Bind(cancel)
-	return l.watchWork(inner, fn)
+	return l.watchWork(work, fn)
 }
 
 // watchWork calls fn, and warns if fn is still running a TTL after ctx has ended. Nothing can stop
@@ -245,14 +260,6 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 		}
 	})()
 	return fn(ctx)
-}
-
-// warnOfCut warns, once per pool, that Do is unlocking while a write of the cancelled work may
-// still be in flight.
-func (l *Lock) warnOfCut() {
-	l.pool.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
-		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
-		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
 }
 
 // warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the function of a Do or
@@ -280,8 +287,7 @@ func (l *Lock) warning(err error) Event {
 	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
-// beginWork records that a function runs under l, so that Pool.Close does not release the lock
-// meanwhile. If l has ended, beginWork returns l.Err instead.
+// beginWork records that a function runs under l. If l has ended, beginWork returns l.Err instead.
 func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
@@ -290,17 +296,22 @@ func (l *Lock) beginWork() error {
 	return l.handle.BeginWork()
 }
 
-// endWork records that a function under l has returned result. If l is retired (ended, but not yet
-// unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was
-// lost, or if the function failed after WithGrace had ended its ctx.
-func (l *Lock) endWork(result error) (ended error) {
-	if l.handle.EndWork() {
+// endWork records that a function under l, whose ctx was work, has returned result, and returns the
+// error for the caller. If l is retired (ended, but not yet unlocked), the last function to return
+// unlocks it. The error matches ErrLost if the lock was lost. So it does if the function failed
+// after WithGrace, or the loss of an enclosing lock, had ended its ctx.
+func (l *Lock) endWork(work context.Context, result error, interrupted bool) error {
+	var ended error
+	if l.handle.EndWork(interrupted) {
 		ended = l.Unlock(l.ctx)
 	} else {
 		ended = l.state().Lost
 	}
 	if result != nil && !errors.Is(ended, ErrLost) {
-		return l.handle.State().Grace
+		ended = cmp.Or(l.handle.State().Grace, lossOf(work))
+		if errors.Is(result, context.Canceled) { // the function may have used the caller's ctx
+			ended = cmp.Or(ended, lossOf(l.ctx))
+		}
 	}
-	return ended
+	return afterWork(result, ended)
 }

@@ -98,33 +98,23 @@ func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	return e, false
 }
 
-// Retire tells all handles that the lock has ended, but the keys stay until the handles are
-// unlocked, because code may still run under them.
-func (a *Acquisition) Retire(cause error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for h := a.handles; h != nil; h = h.next {
-		h.retire(cause)
-	}
-}
-
-// Close ends all handles when the pool closes. The keys stay while a handle runs a function of Do
-// or Lead, or still awaits its Unlock (retired): a release would let another client in while the
-// work may still write. If Close returns a round to send, the keys are left to expire after that
-// round.
+// Close ends all handles when the pool closes. The keys stay until the handles are unlocked: a
+// release would let another client in while the work may still write. Only a lock that is past its
+// deadline, and under which no function runs, is released. If Close returns a round to send, the
+// keys are left to expire after that round.
 func (a *Acquisition) Close(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	now := a.env.Clock.Now()
 	for next := a.handles; next != nil; {
 		h := next
 		next = h.next
-		if h.running > 0 || h.retired {
+		if a.proof.remaining(now) > 0 || h.running > 0 || h.retired {
 			h.retire(cause)
 		} else {
 			h.leave(cause)
 		}
 	}
-	now := a.env.Clock.Now()
 	wasHeld, works, early := a.phase == held, a.handles != nil, a.needsEarlyHold(now)
 	a.beginHold(now)
 	switch ended := !a.isKept(now) && a.end(cause); {

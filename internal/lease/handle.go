@@ -160,32 +160,12 @@ func (h *Handle) Bind(cancel context.CancelCauseFunc) {
 	h.bind(cancel)
 }
 
-// BeginWork records that a function of Do or Lead runs under the handle, so that Close does not
-// release the keys meanwhile. If the handle has ended, BeginWork returns why instead.
-func (h *Handle) BeginWork() error {
-	h.acquisition.mu.Lock()
-	defer h.acquisition.mu.Unlock()
-	if h.err == nil {
-		h.running++
-	}
-	return h.err
-}
-
 // Retire tells the caller that the lock has ended, but the keys stay until the handle is unlocked,
 // because code may still run under it.
 func (h *Handle) Retire(cause error) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	h.retire(cause)
-}
-
-// EndWork records that a function counted by BeginWork has returned. After Retire, the last such
-// function must unlock the handle.
-func (h *Handle) EndWork() (mustUnlock bool) {
-	h.acquisition.mu.Lock()
-	defer h.acquisition.mu.Unlock()
-	h.running--
-	return h.retired && h.running == 0
 }
 
 // FindDropped returns whether a handle was garbage collected without Unlock, and the call site that

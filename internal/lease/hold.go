@@ -21,14 +21,15 @@ import (
 // The acquire itself always uses the TTL. Otherwise a failed acquire would leave long-lived keys on
 // the nodes that miss its release.
 
-// longKeys is the state of these features, of a lock in transit, and of ExtendFor. Other locks have
-// none.
+// longKeys is the state of these features, of a lock in transit, of ExtendFor, and of interrupted
+// work. Other locks have none.
 type longKeys struct {
 	lifetime  Span // of a long lease that is held, or of a minimum hold that has begun
 	keep      Span // the minimum hold or handoff limit: the lock stays held even without handles
 	hold      holdState
-	workLost  bool // the hold began with a loss, see loseWork
-	unlocking bool // the hold began with an Unlock whose round has no verdict yet
+	workLost  bool  // the hold began with a loss, see loseWork
+	unlocking bool  // the hold began with an Unlock whose round has no verdict yet
+	stopping  int32 // functions that must stop in good order to call the hold off, see keepPastMaxHold
 
 	resizing *resizing // nil before ExtendFor
 }
@@ -109,7 +110,7 @@ func (a *Acquisition) needsEarlyHold(now clock.Instant) bool {
 // hold is not over. It returns whether a majority has yet to set that expiry.
 func (a *Acquisition) beginHold(now clock.Instant) bool {
 	p := &a.proof
-	if a.phase != held || a.handles != nil || a.MinHold == 0 || p.keep().left(now) <= 0 {
+	if a.phase != held || a.handles != nil || a.Mode == InTransit || p.keep().left(now) <= 0 {
 		return false
 	}
 	if p.hold() == holdNotBegun {
@@ -123,7 +124,7 @@ func (a *Acquisition) beginHold(now clock.Instant) bool {
 // hold that may end before the waiters' next poll is kept, so that its release wakes them.
 func (a *Acquisition) mayForgetHold() bool {
 	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock() &&
-		a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
+		a.proof.long.stopping == 0 && a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
 }
 
 // hasAbandonedHold returns whether the keys may expire before the end of a minimum hold that has

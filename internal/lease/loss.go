@@ -51,6 +51,9 @@ func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 		return e, a.phase == held
 	}
 	why := newLoss(a, Loss{Reason: a.proof.expiryReason(now)})
+	if why.Reason == MaxHold {
+		a.keepPastMaxHold(now)
+	}
 	holdOutlastsWork := (a.Once || why.Reason == MaxHold) && a.proof.keep().left(now) > 0
 	if holdOutlastsWork && a.handles != nil && a.seenLoss == nil {
 		return a.loseWork(why, now), true

@@ -24,7 +24,7 @@ func (h *Handle) Unlock(cause error) (Effects, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch left := h.leave(cause); {
-	case a.MinHold > 0 && a.beginHold(a.env.Clock.Now()):
+	case a.proof.keep().isSet() && a.beginHold(a.env.Clock.Now()):
 		r := newHoldRound(a)
 		if left {
 			r.endsWork, a.proof.long.unlocking = true, true

@@ -52,12 +52,33 @@ func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, 
 	if err != nil {
 		return Effects{}, err
 	}
-	p.changeTerms(&t, now)
+	return Effects{Send: a.resize(&t, now).forCaller(), Reschedule: true}, nil
+}
+
+// ShortenLease makes the round that cuts a lease which is still in use at Close to a TTL, or to the
+// rest of its minimum hold, because no Unlock can release it any more. It returns nil for other
+// locks, and for a lease that ends sooner. termsOf returns the terms of a lease of that length.
+func (a *Acquisition) ShortenLease(termsOf func(length, confirmedFor time.Duration) Terms) *Round {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, now := &a.proof, a.env.Clock.Now()
+	length := max(p.ConfirmedFor, p.keep().left(now))
+	if a.phase != held || a.handles == nil || !p.IsLease() || p.remaining(now) <= 0 || p.lifeLeft(now) <= length {
+		return nil
+	}
+	t := termsOf(length, p.ConfirmedFor)
+	return a.resize(&t, now)
+}
+
+// resize installs a lease's new terms, and makes the round that sets the new expiry on the nodes.
+func (a *Acquisition) resize(t *Terms, now clock.Instant) *Round {
+	p := &a.proof
+	p.changeTerms(t, now)
 	r := newRound(renewing, a, t.Life())
 	if s := p.resized(); r.TTL < s.longest {
 		r.Op, r.Serial = protocol.Shorten, s.noteCut(r.TTL, p.grants)
 	}
-	return Effects{Send: r.forCaller(), Reschedule: true}, nil
+	return r
 }
 
 // resized returns the state of ExtendFor; nil while a lease has its original terms.

@@ -53,6 +53,7 @@ type Policy struct {
 	NodeTimeout time.Duration
 	MinHold     time.Duration // how long others are kept out, however early Unlock comes
 	Grace       time.Duration // how long before the deadline the work's ctx ends
+	WriteGrace  time.Duration // for work to finish, and for an interrupted write to land
 	Label       string
 	Permits     int // of a semaphore; otherwise 0
 }

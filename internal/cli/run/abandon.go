@@ -1,6 +1,7 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"strings"
 
@@ -17,6 +18,9 @@ func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) erro
 		// Close would store the --min-hold, so the lock is left to expire after its TTL, as if
 		// redlock had crashed.
 		return err
+	}
+	if lock != nil {
+		_ = lock.Unlock(context.Background()) // Close reports a release that has failed
 	}
 	unreleased := pool.Close()
 	var exit *cli.ExitError

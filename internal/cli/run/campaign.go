@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/survey"
 )
 
@@ -47,10 +48,14 @@ func (c *campaign) run() (err error) {
 			defer func() { stop = c.standBy() }()
 			// Our settings have worked, and 125 would say that nothing was run.
 			c.observer.onRefusal(nil)
-			if c.ctx.Err() != nil {
-				return c.ctx.Err() // a signal came just before
+			err := c.ctx.Err() // a signal may have come just before
+			if err == nil {
+				err = c.term(redlock.FromContext(term))
 			}
-			return c.term(redlock.FromContext(term))
+			if err != nil { // the job's end was awaited, so the next leader need not wait for a grace
+				return reason.Settled{Err: err}
+			}
+			return nil
 		}, c.lockOptions()...)
 	}
 	return err
