@@ -45,7 +45,7 @@ func validity(d clock.Drift, ttl time.Duration) time.Duration {
 func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 	t := lease.Terms{TTL: wholeMillis(cmp.Or(l.ttl, defaultTTL)), MaxHold: l.maxHold}
 	if l.lease > 0 {
-		t = leaseTerms(l.lease, min(t.TTL, o.guard), o.guard, o.drift)
+		t = leaseTerms(l.lease, min(t.TTL, cmp.Or(o.guard, t.TTL)), o.guard, o.drift)
 	}
 	if o.guard > 0 && t.TTL > o.guard {
 		return t, usageError("a TTL of %v is more than the restart guard: set WithTTL(%v) or less. That does not limit the work, as a held lock is renewed",

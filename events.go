@@ -22,7 +22,7 @@ const eventQueue = 1024
 // renewal, they run in a separate goroutine, behind a queue that drops events when full.
 type events struct {
 	observer *Observer    // this group is set by newEvents, then read-only
-	logger   *slog.Logger // nil: slog.Default, for warnings and errors only
+	logger   *slog.Logger // nil: slog.Default, for fewer events; see loggerFor
 	silent   bool         // logging is off
 	queue    chan *queuedEvent
 	stop     chan struct{}
@@ -143,10 +143,10 @@ func (e *events) observe(f func(Event), ev Event) {
 }
 
 // loggerFor returns the logger for kind k, or nil if k is not logged. If the user set no logger,
-// only warnings and errors are logged.
+// only warnings, errors and the recovery of nodes are logged.
 func (e *events) loggerFor(k eventKind) *slog.Logger {
 	l := e.logger
-	if l == nil && !e.silent && eventKinds[k].level >= slog.LevelWarn {
+	if l == nil && !e.silent && (eventKinds[k].level >= slog.LevelWarn || k == evNodeBack || k == evVoteBack) {
 		l = slog.Default()
 	}
 	if l == nil || !e.enabled(l, eventKinds[k].level) {

@@ -47,7 +47,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	d, pause, err := o.settings(noOptions)
 	require.NoError(t, err)
 	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398*time.Millisecond - o.clock.Tick(), Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
-	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, Label: "pool"}, d.Policy)
+	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, WriteGrace: 5 * time.Second, Label: "pool"}, d.Policy)
 	require.Equal(t, pauseRange{1, 2}, pause.pauses)
 
 	d, _, err = o.settings(optionsOfCall([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")}))

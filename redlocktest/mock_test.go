@@ -75,9 +75,9 @@ func TestTheZeroLockHoldsNothing(t *testing.T) {
 	require.True(t, lock.ValidUntil().Before(time.Now()))
 	_, errHandoff := lock.Handoff(ctx, time.Minute)
 	errWork := payOut(ctx, mockLocker{lock}, func(context.Context) error { return nil })
-	for _, err := range []error{lock.Err(), context.Cause(lock.Context()), lock.Extend(ctx), lock.ReserveFence(ctx, 1), errHandoff, errWork} {
+	for _, err := range []error{lock.Err(), context.Cause(lock.Context()), lock.Extend(ctx), lock.ReserveFence(ctx, 1), errHandoff, errWork,
+		lock.Unlock(ctx)} {
 		require.ErrorIs(t, err, redlock.ErrUnlocked)
 		require.ErrorContains(t, err, "redlocktest.HeldLock")
 	}
-	require.NoError(t, lock.Unlock(ctx))
 }

@@ -58,7 +58,7 @@ var bestEffortMutants = []mutant{
 		lua("state", "micros == 0 and expected == ''", "micros == 0"),
 		check{locktest, "TestWithoutTimeInScriptsACallAndCheckNameTheFault/a restart guard", "the call hides"}},
 	{"shutdown: locks that outlast it are released",
-		one("close.go", "p.retireAll()", ""),
+		one("internal/lease/acquisition.go", "a.proof.remaining(now) > 0 || h.running", "h.running"),
 		check{locktest, "TestShutdownLeavesTheLocksThatOutlastItToExpire", "released under running work"}},
 }
 

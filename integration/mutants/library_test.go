@@ -125,10 +125,10 @@ var rootMutants = []mutant{
 
 	// How a lock ends.
 	{"Close releases under running work",
-		one("internal/lease/acquisition.go", "if h.running > 0 || h.retired {", "if h.running < 0 {"),
+		one("internal/lease/acquisition.go", "if a.proof.remaining(now) > 0 || h.running > 0 || h.retired {", "if h.running < 0 {"),
 		check{locktest, "TestCloseReleasesNothingUnderRunningWork", "released under running work"}},
 	{"Do releases under other work of its handle",
-		one("internal/lease/handle.go", "h.retired && h.running == 0", "h.retired"),
+		one("internal/lease/interrupted.go", "h.retired && h.running == 0", "h.retired"),
 		check{locktest, "TestDoUnlocksAfterTheLastWorkOfItsHandle", "released under running work"}},
 	{"a lost lock frees its other keys at once",
 		one("internal/lease/acquisition.go", "return a.handles != nil && a.keptFor(now) > 0", "return false"),

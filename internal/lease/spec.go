@@ -33,7 +33,7 @@ type Terms struct {
 	// lease above the guard is "long": it is renewed until its end.
 	Fixed        bool
 	LongLease    time.Duration // the duration of a long lease, or 0
-	ConfirmedFor time.Duration // a long lease's TTL: how long a confirmation is trusted
+	ConfirmedFor time.Duration // the TTL of a long lease, and of any lease after Close
 }
 
 // Life returns the expiry that Extend gives the keys.

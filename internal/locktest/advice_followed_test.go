@@ -250,9 +250,11 @@ func TestAWarningEndsWhenItsAdviceIsFollowed(t *testing.T) {
 		says string
 	}
 	inBubbles(t, map[string]row{
-		"a caller hangs up": {func(t *testing.T, p *Pool, follow bool) {
-			_ = p.Do(timeout(t, time.Second), "a", lasts(time.Minute), map[bool]LockOption{true: WithRunToCompletion()}[follow])
-		}, "Use WithRunToCompletion"},
+		"Close before Unlock": {func(t *testing.T, p *Pool, follow bool) {
+			if l := mustLock(t, p); follow {
+				require.NoError(t, l.Unlock(bg))
+			}
+		}, "Unlock them first"},
 		"work ignores its ctx": {func(t *testing.T, p *Pool, follow bool) {
 			_ = p.Do(timeout(t, time.Second), "a", func(ctx context.Context) error {
 				_ = lasts(time.Minute)(map[bool]context.Context{false: bg, true: ctx}[follow])
@@ -265,7 +267,7 @@ func TestAWarningEndsWhenItsAdviceIsFollowed(t *testing.T) {
 			if follow {
 				require.NoError(t, p.Shutdown(timeout(t, time.Minute)))
 			}
-		}, "Give Shutdown time"},
+		}, "give Shutdown time"},
 	}, func(t *testing.T, _ string, r row) {
 		warnings := warningsOf(t, nil, func(p *Pool) { r.use(t, p, false) })
 		require.Len(t, warnings, 1)

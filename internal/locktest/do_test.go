@@ -67,15 +67,16 @@ func TestCloseReleasesNothingUnderRunningWork(t *testing.T) {
 }
 
 func TestCloseReleasesTheLockOfWorkThatStopsInTime(t *testing.T) {
-	inBubbles(t, waysToWork, func(t *testing.T, _ string, work func(*Pool, workFunc) error) {
+	inBubbles(t, waysToWork, func(t *testing.T, way string, work func(*Pool, workFunc) error) {
 		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
+		p := testPool(t, ps, WithLogger(nil))
 		result := resultOf(t, func() error { return work(p, stopsAfter(100*time.Millisecond)) })
 		time.Sleep(3 * time.Second)
 		began := time.Now()
 		require.NoError(t, p.Close())
 		require.Equal(t, 100*time.Millisecond, time.Since(began))
-		require.Zero(t, leftovers(ps))
+		hasAnotherHandle := way == "nested in a plain handle" || way == "one of two readers that share a lock"
+		require.Equal(t, hasAnotherHandle, leftovers(ps) > 0)
 		require.NoError(t, <-result)
 	})
 }
@@ -157,20 +158,21 @@ func TestALostLockKeepsItsOtherKeysNoLongerThanItsDeadline(t *testing.T) {
 	})
 }
 
-func TestCloseReleasesALostLockUnlessItsWorkRuns(t *testing.T) {
-	inBubbles(t, map[string]int{"runs": 3, "plain": 0}, func(t *testing.T, name string, keys int) {
-		ps := NewPeers(t, 3)
+func TestCloseReleasesALostLockOnlyAfterItsDeadline(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithLogger(nil))
-		l, err := p.MultiLock(bg, []string{"a", "b"})
+		silenced := mustAcquire(t, p, "c", WithLease(time.Hour))
+		ps.refuse()
+		<-silenced.Lost()
+		ps.accept()
+		revoked, err := p.MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
-		if name == "runs" {
-			resultOf(t, func() error { return l.Do(stopsAfter(5 * time.Second)) })
-		}
 		time.Sleep(time.Second)
-		revokeOn(ps, l, "a")
-		<-l.Lost()
+		revokeOn(ps, revoked, "a")
+		<-revoked.Lost()
 		require.NoError(t, p.Close())
-		require.Equal(t, keys, owners(ps, "lock:b", l.Token()))
+		require.Equal(t, 3, owners(ps, "lock:b", revoked.Token()))
+		require.Zero(t, owners(ps, "lock:c", silenced.Token()))
 	})
 }
 
@@ -187,7 +189,7 @@ func TestACallWithinALostLockGetsNoNewOne(t *testing.T) {
 			scenario.RequireLost(t, unlocked(p.TryRLock(ctx, "a")), LossLease)
 			scenario.RequireLost(t, unlocked(p.MultiLock(ctx, []string{"a", "b"})), LossLease)
 		}
-		require.ErrorIs(t, p.Do(l.Context(), "a", never), context.Canceled)
+		require.NotErrorIs(t, p.Do(l.Context(), "a", never), context.Canceled)
 		scenario.RequireLost(t, p.Do(alive, "b", func(ctx context.Context) error { return p.Do(ctx, "a", never) }), LossLease)
 		require.NoError(t, p.Do(alive, "b", nothing))
 		require.NoError(t, p.Do(Outside(alive), "a", nothing))

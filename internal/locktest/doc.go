@@ -105,16 +105,17 @@
 //   - A handoff is delivered twice: ErrHandoffSpent (TestALockIsHandedOverOnce).
 //   - A nested call under a lost lock: ErrLost (TestACallWithinALostLockGetsNoNewOne).
 //   - Close under running work: rivals wait (TestCloseReleasesNothingUnderRunningWork).
-//   - A caller hangs up during COMMIT: no overdraft, with fencesql or WithRunToCompletion
-//     (TestACallerWhoHangsUpDuringCommitOverdrawsOnlyWithoutACure).
+//   - A caller hangs up during COMMIT: no overdraft
+//     (TestACallerWhoHangsUpDuringACommitDoesNotOverdraw).
+//   - Work is interrupted: rivals wait for a grace (TestInterruptedWorkKeepsItsLockForAGrace).
 //   - An owner freezes inside its transaction: later owners go on within a TTL
 //     (TestLaterOwnersGoOnWithinATTLOfAFreeze).
 //   - The answer to COMMIT is lost: ErrCommitUnknown; the next Tx sees the outcome
 //     (TestTheNextTxSettlesAnUnknownCommit).
 //   - A former owner begins a transaction: ErrStale
 //     (TestAFormerOwnerIsRefusedOnceALaterOneHasRead).
-//   - More calls come than a resource can serve: as many finish as it can, with WithRunToCompletion
-//     or WithMaxWait (TestAnOverloadedResourceStillGetsWorkDone).
+//   - More calls come than a resource can serve: as many finish as it can
+//     (TestAnOverloadedResourceStillGetsWorkDone).
 //   - A leader is cut off: its context ends 5 s before the deadline
 //     (TestALeaderHasTimeToStopBeforeTheNextOneBegins).
 //   - A job with WithOnce crashes: no host repeats it (TestAJobRunsOnceHoweverItEnds).

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,6 +81,14 @@ func lockWithin(p *Pool, d time.Duration, opts ...LockOption) (*Lock, error) {
 func lockAndUnlock(t *testing.T, p *Pool, resource string) {
 	t.Helper()
 	require.NoError(t, mustAcquire(t, p, resource).Unlock(bg))
+}
+
+func unlockTogether(t *testing.T, locks []*Lock) {
+	var calls sync.WaitGroup
+	for _, l := range locks {
+		calls.Go(func() { assert.NoError(t, l.Unlock(bg)) })
+	}
+	calls.Wait()
 }
 
 func unlocked(l *Lock, err error) error {

@@ -206,3 +206,18 @@ func undoPending(p *Pool) int {
 	}
 	return n
 }
+
+// threeOrBestEffort returns three nodes with the restart guard, or one without, and makes pools
+// for them that are connected and log nothing.
+func threeOrBestEffort(t *testing.T, guarded bool) (ps Peers, newPool func() *Pool) {
+	if guarded {
+		ps = NewPeers(t, 3)
+		return ps, func() *Pool { return warmPool(t, ps, WithLogger(nil)) }
+	}
+	ps = blankPeers(t, 1)
+	return ps, func() *Pool {
+		p := foundingPool(t, ps, WithBestEffort(), WithLogger(nil))
+		warm(t, p)
+		return p
+	}
+}

@@ -156,9 +156,9 @@ func TestOnlyThePermitThatIsKeptGetsALongKey(t *testing.T) {
 	inBubbles(t, long, func(t *testing.T, name string, option LockOption) {
 		ps := NewPeers(t, 3)
 		holder, p := warmPool(t, ps), warmPool(t, ps)
-		takeAll(t, holder, 4)
+		all := takeAll(t, holder, 4)
 		got := awaitPermit(t, p, 4, option)
-		require.NoError(t, holder.Close())
+		unlockTogether(t, all)
 		if l := requireServed(t, got, time.Millisecond); name != "lease" {
 			require.NoError(t, l.Unlock(bg))
 		}

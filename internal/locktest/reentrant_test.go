@@ -20,7 +20,7 @@ func TestACallThatWouldWaitForItselfFailsAtOnce(t *testing.T) {
 			asked, began := commands(ps), time.Now()
 			_, err := p.Lock(ctx, "a")
 			require.ErrorIs(t, err, ErrWithin)
-			require.ErrorIs(t, err, ErrHeld)
+			require.NotErrorIs(t, err, ErrHeld, "a job would be skipped")
 			require.ErrorContains(t, err, "WithNested")
 			require.ErrorIs(t, p.Do(FromContext(ctx).Context(), "a", nil), ErrWithin, "the lock's own ctx")
 			_, err = p.TryMultiLock(ctx, []string{"a", "b"}, WithNested())
