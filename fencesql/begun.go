@@ -119,7 +119,7 @@ func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	query := func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }
 	rollback := func() { _ = tx.Rollback(ctx) } // if ctx has ended, pgx closes the connection
 	var scope *txscope.Scope
-	if txscope.Inside(ctx, tokensOf(locksOf(ctx))) { // elsewhere, call no method beyond those of PgxTx
+	if txscope.Inside(ctx) { // elsewhere, call no method beyond those of PgxTx
 		scope = txscope.Of(pgxIdentity(tx))
 	}
 	switch isPostgres := s != nil && s.dialect == dialects[Postgres]; {
@@ -161,6 +161,7 @@ func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.
 func (s *Store) claimForeign(ctx context.Context, query queryRow, rollback func()) error {
 	c, err := s.newOutermostClaim(ctx)
 	if err == nil {
+		c.isolation = sql.LevelDefault // WithIsolation has not been applied
 		err = s.raiseLate(ctx, c, query)
 	}
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,11 +17,12 @@ import (
 
 // claim is what the locks of a ctx write into the table.
 type claim struct {
-	locks     []*redlock.Lock // read locks and permits, too
-	resources []string        // of the write locks
-	rows      []row           // sorted, so that two claims cannot deadlock
-	idleLimit time.Duration   // 0: none
-	moving    bool            // two keyspaces hold one of the resources
+	locks     []*redlock.Lock    // permits, too
+	resources []string           // of the write locks
+	rows      []row              // sorted, so that two claims cannot deadlock
+	idleLimit time.Duration      // 0: none
+	isolation sql.IsolationLevel // with which we have begun the transaction
+	moving    bool               // two keyspaces hold one of the resources
 }
 
 // row is a stored format.
@@ -43,8 +45,8 @@ func digestOf(text string) digest {
 // newOutermostClaim is newClaim for a transaction that must not be inside another. Under the same
 // lock it would wait for the outer one until the idle limit, and then be committed without it.
 func (s *Store) newOutermostClaim(ctx context.Context) (*claim, error) {
-	if ctx != nil && txscope.Inside(ctx, tokensOf(locksOf(ctx))) {
-		return nil, errNested
+	if ctx != nil && txscope.Inside(ctx) {
+		return nil, fmt.Errorf("%w (%s)", errNested, callersLine())
 	}
 	return s.newClaim(ctx)
 }
@@ -54,7 +56,7 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle}
+	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle, isolation: s.isolation}
 	holders := map[string][]*redlock.Lock{}
 	for _, l := range c.locks {
 		if !excludesWriters(l) {
@@ -69,7 +71,12 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 		}
 	}
 	if len(holders) == 0 {
-		return nil, errNoLock
+		return nil, fmt.Errorf("%w (%s)", errNoLock, callersLine())
+	}
+	// A slow commit could land after the read lock's next writer has read.
+	if i := slices.IndexFunc(c.locks, (*redlock.Lock).Reads); i >= 0 {
+		return nil, c.failed(ctx, refusal("the ctx also has a read lock on "+reason.Names(c.locks[i].Resources())+", which cannot be fenced",
+			"use a shared lock of the database instead, or, if it protects nothing there, take the write lock with redlock.Outside(ctx) and pass that lock's ctx"))
 	}
 	if s.idleLimit != lockTTL {
 		c.idleLimit = s.idleLimit

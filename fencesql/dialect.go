@@ -30,9 +30,9 @@ var dialects = map[Dialect]dialect{Postgres: postgres{}, MySQL: mysql{}, SQLite:
 type dialect interface {
 	quote(identifier string) string
 	createTable(table string) string
-	// checkHidden fails if a table of this name, as WithTable has it, exists and only seems to be
-	// missing.
-	checkHidden(ctx context.Context, query queryRow, name string) error
+	// create runs the statement of createTable. It refuses if another schema has a table of this
+	// name, as WithTable has it. So a name with a schema is never refused.
+	create(ctx context.Context, db *sql.DB, name, statement string) error
 	session(db *sql.DB, conn *sql.Conn, idleLimit time.Duration) session
 
 	// raise locks the claim's rows in their order, and returns how many of them now have its token
@@ -57,6 +57,9 @@ type dialect interface {
 	// lacksTransaction returns whether an error of the session's checks, COMMIT or ROLLBACK says
 	// that the transaction had ended before.
 	lacksTransaction(err error) bool
+	// hasRolledBack returns whether the error of a statement, other than a conflict, proves that
+	// the database has ended the transaction with a rollback.
+	hasRolledBack(ctx context.Context, query queryRow, err error) bool
 	// refusesCommit returns whether an error of COMMIT proves that the transaction was rolled back.
 	refusesCommit(err error) bool
 }

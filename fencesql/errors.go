@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"github.com/redlock/redlock"
@@ -29,7 +30,7 @@ var (
 var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
-		"(a read lock does not count, nor does a permit of a semaphore: they keep no other writer out)")
+		"of a write lock; a read lock does not count, nor does a permit of a semaphore")
 	errNested = errors.New("fencesql: this call is inside the function of a Tx, so use its transaction; if this is a second database, the two cannot " +
 		"commit together: write to it after the first Tx has returned")
 )
@@ -44,6 +45,13 @@ const brokenOrBusy = "close all rows first; if none were open, the connection is
 func IsConflict(err error) bool {
 	return !errors.Is(err, ErrCommitUnknown) && (isPostgresConflict(err) || isMySQLConflict(err))
 }
+
+// refusal returns the error of a call that would be unsafe.
+func refusal(danger, cure string) error {
+	return fmt.Errorf("%s (%s); %s", danger, callersLine(), cure)
+}
+
+func callersLine() string { return reason.CallerOutside(reflect.TypeFor[Store]().PkgPath()) }
 
 // commitUnknown takes the cause as text: as an error it might invite a blind retry, such as
 // driver.ErrBadConn.

@@ -22,12 +22,15 @@ type fake struct {
 	fail func(ctx context.Context, statement string) error // may be nil
 	sent []string                                          // the first word of each statement
 
+	server   []driver.Value            // the values of mysqlServerColumns
+	settings map[string][]driver.Value // the answers to whole queries
+
 	logins  int
 	refusal error // of each login; may be nil
 }
 
 func newFake(t *testing.T, d Dialect, opts ...Option) (*fake, *Store) {
-	f := new(fake)
+	f := &fake{server: []driver.Value{0, "8.4.3", "MySQL Community Server - GPL"}}
 	db := sql.OpenDB(f)
 	t.Cleanup(func() { _ = db.Close() })
 	s, err := New(db, d, opts...)
@@ -78,6 +81,12 @@ func (f *fake) QueryContext(ctx context.Context, query string, args []driver.Nam
 		row = []driver.Value{1 + strings.Count(args[0].Value.(string), ","), ""}
 	case "SELECT":
 		row = []driver.Value{1}
+		if strings.Contains(query, mysqlServerColumns) {
+			row = append(row, f.server...)
+		}
+	}
+	if answer, ok := f.settings[query]; ok {
+		row = answer
 	}
 	return &fakeRows{row: row}, f.send(ctx, query)
 }

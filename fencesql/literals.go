@@ -22,10 +22,9 @@ func (l literals) upsert(ctx context.Context, query queryRow, table, now, onConf
 	return err
 }
 
-func (l literals) countOurs(ctx context.Context, query queryRow, table string) (ours int, err error) {
-	tuples := l.join(func(r row) string { return "(" + tuple(r) + ")" })
-	err = query(ctx, fmt.Sprintf("SELECT count(*) FROM %s WHERE %s AND (resource, fence, owner) IN (%s)", table, l.byKey(), tuples)).Scan(&ours)
-	return ours, err
+// whereOurs is the condition for the rows that have the claim's token and owner.
+func (l literals) whereOurs() string {
+	return " WHERE " + l.byKey() + " AND (resource, fence, owner) IN (" + l.join(func(r row) string { return "(" + tuple(r) + ")" }) + ")"
 }
 
 func (l literals) byKey() string {

@@ -19,6 +19,8 @@ const (
 	mysqlTableDenied   = "1142"
 	mysqlColumnDenied  = "1143"
 	mysqlNoSuchTable   = "1146"
+	mysqlLockTimeout   = "1205"
+	mysqlLockTableFull = "1206"
 	mysqlDeadlock      = "1213"
 	mysqlNoSavepoint   = "1305"
 	mysqlIdleTimeout   = "4031" // MariaDB closes the connection without a word
@@ -35,7 +37,15 @@ func (mysql) createTable(table string) string {
 ) ENGINE = InnoDB`
 }
 
-func (mysql) checkHidden(context.Context, queryRow, string) error { return nil }
+// mysqlOtherSchema finds the table in another database on which the user has privileges. Unrelated
+// applications share a server, so only these privileges suggest shared data. Those of an
+// administrator, who also sees mysql.user, suggest nothing.
+const mysqlOtherSchema = `SELECT COALESCE(MIN(table_schema), '') FROM information_schema.tables WHERE table_name = ?
+	AND NOT EXISTS (SELECT 1 FROM information_schema.tables WHERE table_schema = 'mysql' AND table_name = 'user')`
+
+func (mysql) create(ctx context.Context, db *sql.DB, name, statement string) error {
+	return createOnly(ctx, db, mysqlOtherSchema, name, statement)
+}
 
 // session guards against a function that goes on after a deadlock. InnoDB has rolled back by then,
 // the claim included, and would commit each further statement at once. Without autocommit these
@@ -73,13 +83,18 @@ const (
 
 // raise sets owner first, because later assignments see earlier ones. claimed_at always rises:
 // checkMySQLSnapshot relies on that.
-func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
+func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error) {
 	const onConflict = `ON DUPLICATE KEY UPDATE owner = IF(fence < VALUES(fence), VALUES(owner), owner), fence = GREATEST(fence, VALUES(fence)),
 		claimed_at = GREATEST(VALUES(claimed_at), claimed_at + INTERVAL 1 MICROSECOND)`
 	if err := literals(c.rows).upsert(ctx, query, table, mysqlNow, onConflict); err != nil {
 		return 0, err
 	}
-	return literals(c.rows).countOurs(ctx, query, table+mysqlByKey)
+	var server mysqlServer
+	result := query(ctx, "SELECT count(*), "+mysqlServerColumns+" FROM "+table+mysqlByKey+literals(c.rows).whereOurs())
+	if err := result.Scan(&ours, &server.isTiDB, &server.version, &server.comment); err != nil {
+		return 0, err
+	}
+	return ours, server.check(ctx, query, c.isolation)
 }
 
 func (mysql) checkBegun(ctx context.Context, query queryRow, table string, c *claim) error {
@@ -145,6 +160,14 @@ func (mysql) lacksAnswer(err error) bool {
 }
 
 func (mysql) lacksTransaction(err error) bool { return isMySQLError(err, mysqlNoSavepoint) }
+
+// hasRolledBack asks the server after a timeout, which by default undoes only its statement.
+func (mysql) hasRolledBack(ctx context.Context, query queryRow, err error) (all bool) {
+	if isMySQLError(err, mysqlLockTimeout) {
+		return query(ctx, "SELECT @@innodb_rollback_on_timeout").Scan(&all) == nil && all
+	}
+	return isMySQLError(err, mysqlLockTableFull)
+}
 
 // refusesCommit knows one refusal, that of a Galera cluster. InnoDB defers no check to the commit.
 func (mysql) refusesCommit(err error) bool { return isMySQLConflict(err) }

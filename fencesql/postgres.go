@@ -15,6 +15,7 @@ type postgres struct{}
 
 // SQLSTATE codes of PostgreSQL.
 const (
+	postgresNotSupported      = "0A000"
 	postgresNoTransaction     = "25P01"
 	postgresFailedTransaction = "25P02"
 	postgresIdleTimeout       = "25P03"
@@ -23,6 +24,7 @@ const (
 	postgresDeadlock          = "40P01"
 	postgresNoPermission      = "42501"
 	postgresNoSuchColumn      = "42703"
+	postgresNoSuchFunction    = "42883"
 	postgresNoSuchTable       = "42P01"
 )
 
@@ -37,19 +39,34 @@ func (postgres) createTable(table string) string {
 )`
 }
 
-// postgresHidden finds a table in a schema of the search_path that PostgreSQL skips in silence,
-// because the role may not use it.
-const postgresHidden = `SELECT COALESCE(min(quote_ident(nspname)), '') FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
-	WHERE relname = $1 AND NOT has_schema_privilege(relnamespace, 'USAGE')
-	AND lower(nspname) = ANY (regexp_split_to_array(lower(replace(current_setting('search_path'), '"', '')), ' *, *'))`
+// postgresOtherSchema finds the table in any schema, even one that the role may not use.
+const postgresOtherSchema = `SELECT COALESCE(min(nspname::text), '') FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+	WHERE relname = $1 AND relkind IN ('r', 'p') AND relpersistence <> 't'`
 
-func (postgres) checkHidden(ctx context.Context, query queryRow, name string) error {
-	var schema string
-	if err := query(ctx, postgresHidden, name).Scan(&schema); err != nil || schema == "" {
+// create holds an advisory lock, so that services which start together do not each find no table.
+// The lock's key is "fencesql" in ASCII.
+func (postgres) create(ctx context.Context, db *sql.DB, name, statement string) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("it exists in schema %s, and a second one would not fence that one's users; grant USAGE on the schema, "+
-		"or name another schema in WithTable", schema)
+	defer tx.Rollback()
+	// At a higher level, the snapshot would be older than the lock. Not every driver can set one.
+	if err := execIfAny(ctx, tx, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"); err != nil {
+		return err
+	}
+	err = execIfAny(ctx, tx, "SELECT pg_advisory_xact_lock(7378424937699307884)")
+	if state := sqlState(err); state == postgresNoSuchFunction || state == postgresNotSupported { // a compatible database
+		_ = tx.Rollback()
+		return createOnly(ctx, db, postgresOtherSchema, name, statement)
+	}
+	if err != nil {
+		return err
+	}
+	if err := createOnly(ctx, tx, postgresOtherSchema, name, statement); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // session needs no settings, because the claim sets the idle limit for its transaction alone. Its
@@ -120,6 +137,9 @@ func (postgres) lacksAnswer(err error) bool {
 func (postgres) lacksTransaction(err error) bool {
 	return sqlState(err) == postgresNoTransaction || saysNoTransaction(err)
 }
+
+// hasRolledBack is false, because a failed transaction stays open until its ROLLBACK.
+func (postgres) hasRolledBack(context.Context, queryRow, error) bool { return false }
 
 func (postgres) refusesCommit(err error) bool {
 	if state := sqlState(err); state != "" {

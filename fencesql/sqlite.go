@@ -22,7 +22,10 @@ func (sqlite) createTable(table string) string {
 ) WITHOUT ROWID`
 }
 
-func (sqlite) checkHidden(context.Context, queryRow, string) error { return nil }
+// create has nothing to refuse, because SQLite finds a table in any attached database.
+func (sqlite) create(ctx context.Context, db *sql.DB, _, statement string) error {
+	return execIfAny(ctx, db, statement)
+}
 
 // session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction
 // has ended before. Unlike MySQL it cannot turn autocommit off. Only a commit hook could refuse the
@@ -31,13 +34,14 @@ func (sqlite) session(*sql.DB, *sql.Conn, time.Duration) session { return sessio
 
 const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"
 
-func (sqlite) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
+func (sqlite) raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error) {
 	const onConflict = `ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence, owner = excluded.owner, claimed_at = excluded.claimed_at
 		WHERE fence < excluded.fence OR fence = excluded.fence AND owner = excluded.owner`
 	if err := literals(c.rows).upsert(ctx, query, table, sqliteNow, onConflict); err != nil {
 		return 0, err
 	}
-	return literals(c.rows).countOurs(ctx, query, table)
+	err = query(ctx, "SELECT count(*) FROM "+table+literals(c.rows).whereOurs()).Scan(&ours)
+	return ours, err
 }
 
 // checkBegun has nothing to do: a transaction with an old snapshot cannot write.
@@ -63,6 +67,9 @@ func (sqlite) lacksAnswer(error) bool     { return false }
 func (sqlite) lacksTransaction(err error) bool {
 	return strings.Contains(err.Error(), "no transaction is active")
 }
+
+// hasRolledBack is false, because statements after SQLite's own rollback are committed at once.
+func (sqlite) hasRolledBack(context.Context, queryRow, error) bool { return false }
 
 func (sqlite) refusesCommit(err error) bool {
 	return strings.Contains(err.Error(), "database is locked") || strings.Contains(err.Error(), "constraint failed")

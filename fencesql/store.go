@@ -24,10 +24,10 @@
 //
 // A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
 // but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters
-// with several writers and compatible databases are not tested. Two are known to differ:
+// with several writers and compatible databases are not tested. Three are known to differ:
 //
-//   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that,
-//     use its pessimistic mode together with WithIsolation(sql.LevelReadCommitted).
+//   - On TiDB, a claim is refused except in the pessimistic mode at READ COMMITTED.
+//   - On Vitess, a claim is refused unless transaction_mode is 'single'.
 //   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you
 //     use WithIdleLimit(0).
 //

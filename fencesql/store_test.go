@@ -1,8 +1,11 @@
 package fencesql
 
 import (
+	"context"
 	"database/sql"
+	"database/sql/driver"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +46,21 @@ func TestNewRefusesBadArguments(t *testing.T) {
 			require.ErrorContains(t, err, advice)
 		}
 	}
+}
+
+func TestCreateTableWorksWithoutAdvisoryLocks(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	f.settings = map[string][]driver.Value{postgresOtherSchema: {""}}
+	f.fail = func(_ context.Context, statement string) error {
+		switch {
+		case strings.Contains(statement, "pg_advisory"):
+			return postgresError(postgresNoSuchFunction)
+		case strings.Contains(statement, "WHERE 1 = 0") && !slices.Contains(f.sent, "CREATE"):
+			return postgresError(postgresNoSuchTable)
+		}
+		return nil
+	}
+	require.NoError(t, s.CreateTable(t.Context()))
 }
 
 func TestPruneRefusesAnAgeThatALockCouldHave(t *testing.T) {

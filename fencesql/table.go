@@ -10,9 +10,11 @@ import (
 // INSERT and UPDATE on the table, and on PostgreSQL USAGE on its schema. The table gets a row for
 // each resource: if you keep locking new names, call [Store.Prune] regularly.
 //
-// On PostgreSQL it accepts a table in any schema of the search_path, and creates a missing one in
-// the first. If your services connect with different roles or search paths, give WithTable a
-// schema, or each may get a table of its own, and they will not fence each other.
+// Services with a table each would not fence each other. So CreateTable refuses to create one while
+// another schema has a table of that name, unless [WithTable] names the schema. On PostgreSQL it
+// uses a table in any schema of the search_path. On MySQL, where unrelated applications share a
+// server, it only notices the databases on which the user was granted privileges, and none for an
+// administrator.
 func (s *Store) CreateTable(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
@@ -23,11 +25,8 @@ func (s *Store) CreateTable(ctx context.Context) error {
 	if err == nil || !s.dialect.lacksTable(err) {
 		return s.unreadable(err)
 	}
-	if err := s.dialect.checkHidden(ctx, queryRowOf(s.db), s.name); err != nil {
-		return fmt.Errorf("fencesql: create table %s: %w", s.table, err)
-	}
-	// The result decides: on PostgreSQL, IF NOT EXISTS fails if another process is quicker.
-	_, created := s.db.ExecContext(ctx, s.CreateTableSQL())
+	// The result decides, because creating fails if another process is quicker.
+	created := s.dialect.create(ctx, s.db, s.name, s.CreateTableSQL())
 	switch err := s.readTable(ctx); {
 	case err == nil || created == nil:
 		return s.unreadable(err)
@@ -36,6 +35,24 @@ func (s *Store) CreateTable(ctx context.Context) error {
 	default:
 		return fmt.Errorf("fencesql: create table %s: %w", s.table, created)
 	}
+}
+
+type dbOrTx interface {
+	querier
+	execer
+}
+
+// createOnly runs statement, unless the query otherSchema finds a schema with a table of this name.
+func createOnly(ctx context.Context, on dbOrTx, otherSchema, name, statement string) error {
+	var schema string
+	if err := on.QueryRowContext(ctx, otherSchema, name).Scan(&schema); err != nil {
+		return err
+	}
+	if schema != "" {
+		return refusal("it exists in schema "+schema+", and a second one would not fence that one's users",
+			fmt.Sprintf("pass WithTable(%q) and grant access to that table and schema, or name your own schema if you share no data", schema+"."+name))
+	}
+	return execIfAny(ctx, on, statement)
 }
 
 // CreateTableSQL returns the statement of CreateTable, for a migration tool. The directory testdata

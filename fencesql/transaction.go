@@ -93,7 +93,8 @@ func (t *transaction) commitError(err error, sent bool) error {
 func (t *transaction) fail(cause error) error {
 	err := t.end(func(ctx context.Context) error {
 		var checked error
-		if !IsConflict(cause) { // on MySQL that has ended it, with a rollback
+		// On MySQL these errors have ended it, with a rollback.
+		if !IsConflict(cause) && !t.store.dialect.hasRolledBack(ctx, t.link.queryRow, cause) {
 			checked = t.link.checkRollback(ctx)
 		}
 		rolledBack := t.link.rollback(ctx)

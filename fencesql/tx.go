@@ -27,7 +27,8 @@ import (
 //     Otherwise it commits, and the end of ctx does not interrupt that.
 //
 // After ErrCommitUnknown the transaction may be committed. After any other error it is not,
-// provided that fn has kept the rules below. See IsConflict for when to call Tx again.
+// provided that fn has kept the rules below. See IsConflict for when to call Tx again. If the loss
+// of a lock has ended ctx, the error matches redlock.ErrLost, and not context.Canceled.
 //
 // Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled
 // back, is not fenced. Close all rows before fn returns, or the transaction can fail. A Tx inside
@@ -41,19 +42,18 @@ import (
 // Set, release and roll back savepoints with the ctx that fn receives. Drivers send no ROLLBACK TO
 // SAVEPOINT with a shorter one that has ended, and Tx does not notice that.
 //
-// Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
-// transactions run one after another, because each claims the shared lock, and each occupies a
-// connection while it waits. If a worker's own lock protects all that it writes, take that lock
-// with redlock.Outside(ctx), which still ends with the shared lock. A worker that is already
-// running under WithRunToCompletion then finishes, and its writes are accepted. Work that must
-// begin after the shared lock has ended needs redlock.Outside(context.WithoutCancel(ctx)).
+// A write lock that fn takes needs the ctx that fn receives, and must be passed to [Store.Claim].
+// Otherwise nothing is committed. If the lock protects nothing in this database, take it with
+// redlock.Outside(ctx). A goroutine that fn starts is checked only if it uses fn's ctx.
 //
-// A write lock that fn takes must be passed to Claim, or nothing is committed.
+// A ctx with a read lock is refused, because a slow commit could land after the next writer has
+// read. To keep payments out of an end-of-day close, use a shared lock of the database instead: on
+// PostgreSQL at READ COMMITTED, begin fn with pg_advisory_xact_lock_shared in each payment, and
+// with pg_advisory_xact_lock in the close. Permits are checked in step 3, but not fenced.
 //
-// Read locks and permits are checked in step 3, but not fenced. A slow commit under a read lock can
-// land after the next writer has read. To keep payments out of an end-of-day close, use a shared
-// lock of the database instead: on PostgreSQL at READ COMMITTED, begin fn with
-// pg_advisory_xact_lock_shared in each payment, and with pg_advisory_xact_lock in the close.
+// Goroutines that share a lock, such as that of Pool.Lead, may each call Tx. Their transactions run
+// one after another, and each occupies a connection while it waits. If a worker's own lock protects
+// all that it writes, take that lock with redlock.Outside(ctx).
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")

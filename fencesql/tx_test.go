@@ -2,6 +2,7 @@ package fencesql
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -31,6 +33,47 @@ func TestTxRefusesAContextWithoutAWriteLock(t *testing.T) {
 	require.ErrorIs(t, s.Tx(none, nothing), errNilContext)
 	require.ErrorContains(t, s.Tx(locked(t.Context(), t, "a"), nil), "is nil")
 	require.Empty(t, f.sent)
+}
+
+func TestEveryCallRefusesAContextWithAReadLock(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	pool := newPool(t)
+	reading := func(ctx context.Context) context.Context {
+		l, err := pool.RLock(ctx, "day")
+		require.NoError(t, err)
+		return l.Context()
+	}
+	for name, call := range calls(t, s) {
+		for _, ctx := range []context.Context{locked(reading(t.Context()), t, "a"), reading(locked(t.Context(), t, "a"))} {
+			require.ErrorContains(t, call(ctx), `a read lock on "day"`, name)
+			require.NotContains(t, f.sent, "WITH", name)
+		}
+	}
+	for name, call := range calls(t, s) {
+		require.NoError(t, call(locked(redlock.Outside(reading(t.Context())), t, "a")), name)
+	}
+	reentrant, err := pool.Lock(t.Context(), "b")
+	require.NoError(t, err)
+	reentrant, err = pool.RLock(reentrant.Context(), "b", redlock.WithNested())
+	require.NoError(t, err)
+	require.NoError(t, s.Tx(reentrant.Context(), nothing), "it is a handle of the write lock")
+}
+
+// calls has each way to claim, by name.
+func calls(t *testing.T, s *Store) map[string]func(context.Context) error {
+	return map[string]func(context.Context) error{
+		"Tx": func(ctx context.Context) error { return s.Tx(ctx, nothing) },
+		"TxPgx": func(ctx context.Context) error {
+			return TxPgx(ctx, s, new(mockPgx), func(context.Context, *mockPgx) error { return nil })
+		},
+		"Claim": func(ctx context.Context) error {
+			tx, err := s.db.Begin()
+			require.NoError(t, err)
+			defer tx.Rollback()
+			return s.Claim(ctx, tx)
+		},
+		"ClaimPgx": func(ctx context.Context) error { return ClaimPgx(ctx, s, new(mockPgx)) },
+	}
 }
 
 func TestAPermitIsNoWriteLock(t *testing.T) {
@@ -100,16 +143,16 @@ func TestClaimRefusesTheResultOfAFailedBegin(t *testing.T) {
 
 func TestTxChecksEveryLockAfterTheClaim(t *testing.T) {
 	f, s := newFake(t, Postgres)
-	reader, err := newPool(t).RLock(t.Context(), "rate")
+	permit, err := newPool(t).Lock(t.Context(), "exports", redlock.WithPermits(2))
 	require.NoError(t, err)
-	ctx := locked(reader.Context(), t, "a")
+	ctx := locked(permit.Context(), t, "a")
 	require.NoError(t, s.Tx(ctx, nothing))
 
 	f.sent, f.fail = nil, func(ctx context.Context, statement string) error {
 		if statement == "BEGIN" || statement == "ROLLBACK" {
 			return nil
 		}
-		return reader.Unlock(ctx)
+		return permit.Unlock(ctx)
 	}
 	err = s.Tx(ctx, forbidden(t))
 	require.ErrorIs(t, err, redlock.ErrUnlocked)
@@ -117,12 +160,62 @@ func TestTxChecksEveryLockAfterTheClaim(t *testing.T) {
 	require.Equal(t, []string{"BEGIN", "WITH", "ROLLBACK"}, f.sent)
 }
 
-func TestTxUnderALostLockSaysSo(t *testing.T) {
+func TestEveryCallUnderALostLockSaysSo(t *testing.T) {
 	_, s := newFake(t, Postgres)
 	l, lose := redlocktest.HeldLock(t, "a")
 	lose()
 	for _, ctx := range []context.Context{l.Context(), context.WithoutCancel(l.Context())} {
 		require.ErrorIs(t, s.Tx(ctx, forbidden(t)), redlock.ErrLost)
+		for name, call := range calls(t, s) {
+			require.ErrorIs(t, call(ctx), redlock.ErrLost, name)
+			require.NotErrorIs(t, call(ctx), context.Canceled, name)
+		}
+	}
+}
+
+func TestALossDuringTheFunctionIsNoCancellation(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	for _, c := range []struct {
+		result func(context.Context, *sql.Tx) error
+		want   error
+	}{
+		{nothing, redlock.ErrLost},
+		{func(ctx context.Context, _ *sql.Tx) error { return ctx.Err() }, redlock.ErrLost},
+		{func(ctx context.Context, tx *sql.Tx) error { return s.Claim(ctx, tx) }, redlock.ErrLost},
+		{func(context.Context, *sql.Tx) error { return io.EOF }, io.EOF},
+		{func(ctx context.Context, tx *sql.Tx) error { return errors.Join(tx.Commit(), ctx.Err()) }, ErrCommitUnknown},
+	} {
+		l, lose := redlocktest.HeldLock(t, "a")
+		err := s.Tx(l.Context(), func(ctx context.Context, tx *sql.Tx) error {
+			lose()
+			return c.result(ctx, tx)
+		})
+		require.ErrorIs(t, err, c.want)
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.NotErrorIs(t, err, context.Canceled, "a loss looks like a shutdown")
+		require.ErrorAs(t, err, new(reason.Settled))
+	}
+}
+
+func TestAnInterruptedTxFreesItsResourceAtOnce(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool := newPool(t)
+	for _, result := range []error{nil, io.EOF, context.Canceled, os.ErrDeadlineExceeded} {
+		err := pool.Do(t.Context(), "a", func(ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			return s.Tx(ctx, func(context.Context, *sql.Tx) error {
+				if !reason.IsInterruption(result) {
+					cancel()
+				}
+				return result
+			})
+		})
+		require.ErrorIs(t, err, cmp.Or(result, context.Canceled))
+		require.ErrorAs(t, err, new(reason.Settled))
+		l, err := pool.TryLock(t.Context(), "a")
+		require.NoError(t, err, "the lock was kept after %v", result)
+		require.NoError(t, l.Unlock(t.Context()))
 	}
 }
 
@@ -223,6 +316,27 @@ func TestAConflictOfTheFunctionIsNotRetried(t *testing.T) {
 	err := s.Tx(locked(t.Context(), t, "a"), func(context.Context, *sql.Tx) error { return postgresError("40001") })
 	require.True(t, IsConflict(err))
 	require.Equal(t, []string{"BEGIN", "WITH", "ROLLBACK"}, f.sent)
+}
+
+func TestOnlyAnErrorThatRollsBackExplainsAMissingSavepoint(t *testing.T) {
+	timeout, full := errors.New("Error 1205 (HY000): Lock wait timeout exceeded"), errors.New("Error 1206 (HY000): The lock table is full")
+	for _, c := range []struct {
+		cause             error
+		rollbackOnTimeout int
+		unknown           bool
+	}{
+		{cause: timeout, rollbackOnTimeout: 1},
+		{cause: timeout, unknown: true},
+		{cause: full},
+		{cause: io.EOF, rollbackOnTimeout: 1, unknown: true},
+	} {
+		f, s := newFake(t, MySQL)
+		f.settings = map[string][]driver.Value{"SELECT @@innodb_rollback_on_timeout": {c.rollbackOnTimeout}}
+		f.failAt("RELEASE", errors.New("Error 1305 (42000): SAVEPOINT fencesql does not exist"))
+		err := s.Tx(locked(t.Context(), t, "a"), func(context.Context, *sql.Tx) error { return c.cause })
+		require.ErrorIs(t, err, c.cause)
+		require.Equal(t, c.unknown, errors.Is(err, ErrCommitUnknown), "%+v", c)
+	}
 }
 
 func TestAPanicRollsBack(t *testing.T) {

@@ -3,7 +3,10 @@ package fencesql
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"io"
+	"sync"
 	"testing"
 	"time"
 
@@ -113,11 +116,98 @@ func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 			require.ErrorIs(t, refusal, redlock.ErrHeld)
 			return err
 		},
+		"Outside of an unrelated ctx": func(in inside) error {
+			return in.pool.Do(redlock.Outside(t.Context()), "cache", idle)
+		},
+		"Outside in another goroutine": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(redlock.Outside(in.ctx), "cache", idle) })
+		},
+		"a read lock with an unrelated ctx": func(in inside) error {
+			_, err := in.pool.RLock(t.Context(), "rates")
+			return err
+		},
+		"a permit with an unrelated ctx": func(in inside) error {
+			return in.pool.Do(t.Context(), "exports", idle, redlock.WithPermits(2))
+		},
+		"another goroutine with an unrelated ctx": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(t.Context(), "payee", idle) })
+		},
 		"a goroutine that shares the outer lock": func(in inside) error {
 			return elsewhere(func() error { return in.pool.Do(in.outer, "payee", idle) })
 		},
 	} {
 		require.NoError(t, payerTx(t, fn), name)
+	}
+}
+
+const unrelated = "inside a Tx of fencesql with an unrelated ctx"
+
+func TestTxRefusesALockCallWithAnUnrelatedContext(t *testing.T) {
+	pool, other := newPool(t), locked(t.Context(), t, "other")
+	never := func(context.Context) error { return errors.New("the function has run") }
+	l, err := pool.Lock(t.Context(), "handed over")
+	require.NoError(t, err)
+	handoff, err := l.Handoff(t.Context(), time.Minute)
+	require.NoError(t, err)
+	for name, call := range map[string]func() error{
+		"the request's ctx":       func() error { return pool.Do(t.Context(), "payee", never) },
+		"a ctx with another lock": func() error { return pool.MultiDo(other, []string{"payee", "fees"}, never) },
+		"Lead":                    func() error { return pool.Lead(t.Context(), "payee", never) },
+		"Adopt": func() error {
+			_, err := pool.Adopt(t.Context(), handoff)
+			return err
+		},
+	} {
+		var refusal error
+		err := payerTx(t, func(inside) error {
+			refusal = call()
+			return nil
+		})
+		require.ErrorContains(t, refusal, unrelated, name)
+		require.ErrorContains(t, refusal, "unclaimed_test.go:", name)
+		require.ErrorIs(t, err, refusal, "the refusal was ignored: %s", name)
+	}
+	_, err = pool.Adopt(t.Context(), handoff)
+	require.NoError(t, err, "the refusal has spent the handoff")
+}
+
+func TestAnOutsideFromBeforeTheTxIsNoWayOutOfIt(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool, worker := newPool(t), redlock.Outside(locked(t.Context(), t, "leader"))
+	payer := locked(worker, t, "payer")
+	lockWith := func(choose func(context.Context) context.Context) error {
+		return s.Tx(payer, func(ctx context.Context, _ *sql.Tx) error { return pool.Do(choose(ctx), "payee", idle) })
+	}
+	require.ErrorContains(t, lockWith(func(context.Context) context.Context { return worker }), unrelated)
+	require.ErrorContains(t, lockWith(func(ctx context.Context) context.Context { return ctx }), notClaimed)
+	require.NoError(t, lockWith(redlock.Outside))
+}
+
+// All transactions are open at once, under one lock, as on different databases.
+func TestAMistakeFailsOnlyItsOwnTx(t *testing.T) {
+	const n = 21
+	pool, leader := newPool(t), locked(t.Context(), t, "leader")
+	var open, done sync.WaitGroup
+	open.Add(n)
+	errs := make([]error, n)
+	for i := range n {
+		_, s := newFake(t, Postgres)
+		done.Go(func() {
+			errs[i] = s.Tx(leader, func(context.Context, *sql.Tx) error {
+				open.Done()
+				open.Wait()
+				_ = pool.Do([]context.Context{redlock.Outside(leader), leader, t.Context()}[i%3], fmt.Sprint("payee", i), idle)
+				return nil
+			})
+		})
+	}
+	done.Wait()
+	for i, err := range errs {
+		if i%3 == 0 {
+			require.NoError(t, err, "it has made no mistake")
+		} else {
+			require.ErrorContains(t, err, fmt.Sprintf(`"payee%d"`, i))
+		}
 	}
 }
 
@@ -129,17 +219,6 @@ func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
 		return s.Claim(inner, tx)
 	}))
 	require.NoError(t, s.Tx(inner, nothing), "the first Tx has returned")
-}
-
-func TestTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
-	_, s := newFake(t, Postgres)
-	_, other := newFake(t, Postgres)
-	leader := locked(t.Context(), t, "leader")
-	require.NoError(t, s.Tx(leader, func(context.Context, *sql.Tx) error {
-		return elsewhere(func() error {
-			return other.Tx(leader, func(_ context.Context, tx *sql.Tx) error { return other.Claim(locked(leader, t, "payee"), tx) })
-		})
-	}), "it has taken no lock")
 }
 
 func TestAFailedClaimFailsItsTx(t *testing.T) {

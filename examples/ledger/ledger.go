@@ -65,7 +65,7 @@ func (l *Ledger) Transfer(ctx context.Context, t Transfer) error {
 	}
 	return l.pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
 		return l.retry(ctx, t.book)
-	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(2*time.Second), redlock.WithMaxHold(time.Minute))
 }
 
 func (t Transfer) book(ctx context.Context, tx *sql.Tx) error {

@@ -30,6 +30,8 @@ import (
 type Set struct {
 	// NoSync makes commits quick and not durable. Leave it off in a benchmark.
 	NoSync bool
+	// MariaDBFlags are further flags of mariadbd, for settings that cannot be changed later.
+	MariaDBFlags []string
 
 	postgres, pgBouncer, mariaDB lazy
 	created                      atomic.Int64 // numbers the databases
@@ -66,7 +68,7 @@ func (s *Set) PgBouncer(t testing.TB) Database {
 // MariaDB returns a new database on MariaDB, which takes 500 connections.
 func (s *Set) MariaDB(t testing.TB) Database {
 	t.Helper()
-	addr := s.mariaDB.addr(t, func() (*server, error) { return startMariaDB(s.NoSync) })
+	addr := s.mariaDB.addr(t, func() (*server, error) { return startMariaDB(s.NoSync, s.MariaDBFlags) })
 	return s.create(t, Database{Driver: MySQL, Addr: addr}, "")
 }
 

@@ -58,7 +58,7 @@ func startPgBouncer(postgresAddr string) (*server, error) {
 	})
 }
 
-func startMariaDB(noSync bool) (*server, error) {
+func startMariaDB(noSync bool, flags []string) (*server, error) {
 	binary, err := find("mariadbd", "mariadb-server", "/usr/sbin")
 	if err != nil {
 		return nil, err
@@ -76,9 +76,9 @@ func startMariaDB(noSync bool) (*server, error) {
 		setup: []string{install, "--no-defaults", "--datadir=./data", "--auth-root-authentication-method=normal", "--skip-test-db",
 			"--skip-name-resolve", "--innodb-log-file-size=16M", "--tmpdir=."},
 		command: func(dir, port string) ([]string, error) {
-			return []string{binary, "--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
+			return append([]string{binary, "--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
 				"--port=" + port, "--skip-name-resolve", "--innodb-stats-persistent=0", "--innodb-log-file-size=16M",
-				"--max-connections=500", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=" + flush}, nil
+				"--max-connections=500", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=" + flush}, flags...), nil
 		},
 		ready: "ready for connections",
 		stop:  syscall.SIGKILL,

@@ -6,72 +6,16 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/databases"
 	"github.com/stretchr/testify/require"
 )
 
 var errRefused = errors.New("refused by the application")
-
-// Two callers withdraw 100 from 100. The first hangs up while its COMMIT is on the way.
-func TestACallerWhoHangsUpDuringCommitOverdrawsOnlyWithoutACure(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		on     backend
-		fenced bool
-		opts   []redlock.LockOption
-		delay  time.Duration // of the COMMIT, unless the second caller reads before
-		want   int64
-	}{
-		"fencesql":            {onPgx, true, nil, 500 * time.Millisecond, 0},
-		"TxPgx":               {onNative, true, nil, 500 * time.Millisecond, 0},
-		"WithRunToCompletion": {onPgx, false, []redlock.LockOption{redlock.WithRunToCompletion()}, 500 * time.Millisecond, 0},
-		"neither":             {onPgx, false, nil, patience, -100},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, c.on)
-			withdraw := func(ctx context.Context, db database, hasRead func()) error {
-				fn := func(ctx context.Context, tx txn) error {
-					var balance int64
-					err := tx.queryRow(ctx, readBalance).Scan(&balance)
-					if hasRead(); err != nil || balance < 100 {
-						return errors.Join(err, errRefused)
-					}
-					return tx.exec(ctx, "UPDATE wallet SET cents = cents - 100")
-				}
-				return s.pool.Do(ctx, resource, func(ctx context.Context) error {
-					if c.fenced {
-						return s.newStore(db).Tx(ctx, fn)
-					}
-					return unfenced(ctx, db, fn)
-				}, c.opts...)
-			}
-			g, read := s.newGate(), make(chan struct{})
-			request, hangUp := context.WithCancel(t.Context())
-			commit, first := g.hold(func() error { return withdraw(request, g.db, func() {}) })
-			g.shut.Store(true)
-			hangUp()
-			second := background(func() error { return withdraw(s.patient(t.Context()), s.db, func() { close(read) }) })
-			select {
-			case <-read:
-			case <-time.After(c.delay):
-			}
-			commit.deliver()
-
-			firstErr, secondErr := first(), second()
-			require.Equal(t, c.want, s.balance())
-			if c.want == 0 {
-				require.NoError(t, firstErr, "the commit was cut short")
-				require.ErrorIs(t, secondErr, errRefused)
-			}
-		})
-	}
-}
 
 func TestTheNextTxSettlesAnUnknownCommit(t *testing.T) {
 	on(t, append([]backend{onPgx.at(sql.LevelRepeatableRead)}, networked...), func(t *testing.T, s *site) {
@@ -108,42 +52,38 @@ func TestTheNextTxSettlesAnUnknownCommit(t *testing.T) {
 	})
 }
 
-// The payment's read lock ends while its COMMIT is on the way, as it does after the commit timeout.
-func TestOnlyASharedLockOfTheDatabaseKeepsASlowPaymentOutOfAClose(t *testing.T) {
+// Payments hold the day for reading, and the day's close holds it for writing. That would miss a
+// payment whose COMMIT is slow.
+func TestAReadLockIsRefusedAndASharedLockOfTheDatabaseKeepsASlowPaymentOutOfAClose(t *testing.T) {
 	on(t, []backend{onPgx, onNative}, func(t *testing.T, s *site) {
-		for _, c := range []struct {
-			payment, close string // the first statement
-			counted        int64
-		}{
-			{"SELECT 1", "SELECT 1", 0},
-			{"SELECT pg_advisory_xact_lock_shared(1)", "SELECT pg_advisory_xact_lock(1)", 1},
-		} {
-			g, before := s.newGate(), s.balance()
-			day, err := s.pool.RLock(s.own(resource), "day")
-			require.NoError(t, err)
-			commit, paid := g.hold(func() error {
-				return s.newStore(g.db).Tx(day.Context(), func(ctx context.Context, tx txn) error {
-					return errors.Join(tx.exec(ctx, c.payment), add(1)(ctx, tx))
-				})
-			})
-			require.NoError(t, day.Unlock(t.Context()))
-
-			var seen int64
-			closed := sync.OnceValue(background(func() error {
-				return s.pool.Do(s.patient(t.Context()), "day", func(ctx context.Context) error {
-					return s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
-						return errors.Join(tx.exec(ctx, c.close), tx.queryRow(ctx, readBalance).Scan(&seen))
-					})
-				})
-			}))
-			if c.counted == 0 {
-				require.NoError(t, closed())
-			}
-			s.awaitWaiters(c.counted)
-			commit.deliver()
-			require.NoError(t, errors.Join(paid(), closed()))
-			require.Equal(t, before+c.counted, seen)
+		day, err := s.pool.RLock(t.Context(), "day")
+		require.NoError(t, err)
+		pay := func(ctx context.Context, fn work) error {
+			return s.pool.Do(ctx, resource, func(ctx context.Context) error { return s.store.Tx(ctx, fn) })
 		}
+		err = pay(day.Context(), forbidden(t))
+		require.ErrorContains(t, err, `a read lock on "day"`)
+		require.ErrorContains(t, err, "apis_test.go:", "the place of the call")
+		require.NoError(t, pay(redlock.Outside(day.Context()), nothing))
+		require.NoError(t, day.Unlock(t.Context()))
+
+		g, payer := s.newGate(), s.own(resource)
+		commit, paid := g.hold(func() error {
+			return s.newStore(g.db).Tx(payer, func(ctx context.Context, tx txn) error {
+				return errors.Join(tx.exec(ctx, "SELECT pg_advisory_xact_lock_shared(1)"), add(1)(ctx, tx))
+			})
+		})
+		var seen int64
+		closer := s.own("day")
+		closed := background(func() error {
+			return s.store.Tx(closer, func(ctx context.Context, tx txn) error {
+				return errors.Join(tx.exec(ctx, "SELECT pg_advisory_xact_lock(1)"), tx.queryRow(ctx, readBalance).Scan(&seen))
+			})
+		})
+		s.awaitWaiters(1)
+		commit.deliver()
+		require.NoError(t, errors.Join(paid(), closed()))
+		require.EqualValues(t, 101, seen)
 	})
 }
 
@@ -170,7 +110,8 @@ func TestAHangUpDoesNotInterruptTheCommit(t *testing.T) {
 		ctx, hangUp := context.WithCancel(s.own(resource))
 		commit, result := g.hold(func() error { return s.newStore(g.db).Tx(ctx, add(1)) })
 		hangUp()
-		next := background(func() error { return s.store.Tx(s.own(resource), add(1)) })
+		later := s.own(resource)
+		next := background(func() error { return s.store.Tx(later, add(1)) })
 		s.awaitWaiters(1)
 		commit.deliver()
 		require.NoError(t, errors.Join(result(), next()), "the caller has cancelled the commit")
@@ -255,6 +196,27 @@ func TestADeadlockOnMariaDBIsAConflict(t *testing.T) {
 	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
 		err := s.deadlock(func(_ context.Context, _ txn, err error) error { return fmt.Errorf("wrapped: %w", err) })
 		require.True(t, fencesql.IsConflict(err), err)
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+func TestALockTimeoutOnMariaDBIsNoUnknownCommit(t *testing.T) {
+	rollingBack := onMariaDB.with("rollback on timeout", "")
+	own := &databases.Set{NoSync: true, MariaDBFlags: []string{"--innodb-rollback-on-timeout=ON"}}
+	t.Cleanup(func() { require.NoError(t, own.Close()) })
+	rollingBack.create = own.MariaDB
+	on(t, []backend{onMariaDB, rollingBack}, func(t *testing.T, s *site) {
+		s.exec("INSERT INTO wallet VALUES (2, 0)")
+		rival, err := s.db.Begin()
+		require.NoError(t, err)
+		defer func() { _ = rival.Rollback() }()
+		require.NoError(t, sqlTxn{rival}.exec(t.Context(), credit))
+		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx txn) error {
+			require.NoError(t, tx.exec(ctx, debit))
+			return tx.exec(ctx, "SET STATEMENT innodb_lock_wait_timeout = 1 FOR "+credit)
+		})
+		require.ErrorContains(t, err, "Error 1205")
+		require.Equal(t, rolledBack, outcomeOf(err), err)
 		require.EqualValues(t, 100, s.balance())
 	})
 }

@@ -82,7 +82,7 @@ func TestAClaimInsideTxRefusesASnapshotThatIsTooOld(t *testing.T) {
 		pay := func(ctx context.Context) error { return s.beside(ctx, add(1)) }
 		for range 2 { // the row is new, and then it exists
 			err := s.store.Tx(s.own("payer"), func(ctx context.Context, tx txn) error {
-				require.NoError(t, s.pool.Do(t.Context(), resource, pay))
+				require.NoError(t, s.pool.Do(redlock.Outside(ctx), resource, pay))
 				return underLock(s.pool, claimed(s.store, add(10)))(ctx, tx)
 			})
 			require.True(t, fencesql.IsConflict(err), "an update was lost: %v", err)
@@ -97,6 +97,30 @@ func TestATxWithAnUnclaimedLockCommitsNothing(t *testing.T) {
 		require.ErrorContains(t, err, "call Store.Claim")
 		require.Equal(t, rolledBack, outcomeOf(err))
 		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+func TestALockWithTheRequestsContextCommitsNothingAndBothCuresWork(t *testing.T) {
+	on(t, dialects, func(t *testing.T, s *site) {
+		request := s.patient(t.Context())
+		pay := func(inner work) error {
+			return s.pool.Do(request, "payer", func(ctx context.Context) error {
+				return s.store.Tx(ctx, func(ctx context.Context, tx txn) error {
+					require.NoError(t, add(1)(ctx, tx))
+					_ = inner(ctx, tx)
+					return nil
+				})
+			})
+		}
+		err := pay(func(_ context.Context, tx txn) error { return underLock(s.pool, add(10))(request, tx) })
+		require.EqualValues(t, 100, s.balance(), "an unfenced write was committed")
+		require.ErrorContains(t, err, "inner_test.go:")
+		require.ErrorContains(t, err, "pass the ctx that the function of Tx gets and claim the lock, or use Outside(ctx)")
+		require.Equal(t, rolledBack, outcomeOf(err))
+
+		require.NoError(t, pay(underLock(s.pool, claimed(s.store, add(10)))))
+		require.NoError(t, pay(func(_ context.Context, tx txn) error { return underLock(s.pool, nothing)(redlock.Outside(request), tx) }))
+		require.EqualValues(t, 112, s.balance())
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -140,17 +139,6 @@ func TestAClaimPgxWithAWrongStoreFailsItsTxPgx(t *testing.T) {
 		require.ErrorContains(t, err, "dialect Postgres")
 		require.Equal(t, rolledBack, outcomeOf(err))
 		require.EqualValues(t, 100, s.balance())
-	})
-}
-
-func TestWithoutStrictTxPgxCommitsAnUnclaimedLockAndThePoolLogsIt(t *testing.T) {
-	on(t, []backend{onNative}, func(t *testing.T, s *site) {
-		var log strings.Builder
-		pool, err := redlock.Open([]string{s.node.URL()}, redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-		require.NoError(t, err)
-		require.NoError(t, errors.Join(s.store.Tx(s.own("payer"), underLock(pool, add(1))), pool.Close()))
-		require.EqualValues(t, 101, s.balance())
-		require.Contains(t, log.String(), "or ClaimPgx with that ctx")
 	})
 }
 

@@ -1,6 +1,8 @@
 package fencesqltest
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -51,12 +53,66 @@ func TestCreateTableFindsATableInALaterSchema(t *testing.T) {
 	})
 }
 
-func TestCreateTableLeavesOtherTenantsSchemasAlone(t *testing.T) {
-	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
+// The second service has a role and a schema of its own, and shares the wallet with the first.
+func TestCreateTableMakesNoSecondTableUnlessItsSchemaIsNamed(t *testing.T) {
+	onEach(t, []backend{onPgx, onPq, onBun, onMariaDB}, func(t *testing.T, s *site) {
 		role, db := s.newRole()
-		s.exec("CREATE SCHEMA AUTHORIZATION %[1]s; ALTER ROLE %[1]s SET search_path = %[1]s; REVOKE USAGE ON SCHEMA public FROM PUBLIC", role)
-		require.NoError(t, s.newStore(db).CreateTable(t.Context()))
-		require.EqualValues(t, 2, s.number(countTables))
+		first, own := "public", s.server.Name+"_second"
+		if s.dialect == fencesql.MySQL {
+			first = s.server.Name
+			s.exec("CREATE DATABASE %s", own)
+			defer s.exec("DROP DATABASE %s", own)
+			s.exec("GRANT ALL ON %s.* TO %s", own, role)
+			s.exec("GRANT SELECT ON %s.* TO %s", first, role)
+			db = s.open(strings.NewReplacer("root@", first+"@", "/"+first, "/"+own).Replace(s.dsn))
+		} else {
+			s.exec("CREATE SCHEMA %s AUTHORIZATION %s", own, role)
+			s.exec("ALTER ROLE %s SET search_path = %s", role, own)
+		}
+		err := s.newStore(db).CreateTable(t.Context())
+		require.ErrorContains(t, err, fmt.Sprintf(`pass WithTable("%s.redlock_fence")`, first), "a second table")
+		require.ErrorContains(t, err, "roles_test.go:")
+		require.ErrorContains(t, s.newStore(db).Tx(s.own(resource), forbidden(t)), "is missing")
+
+		s.exec("GRANT SELECT, INSERT, UPDATE ON redlock_fence TO %s", role)
+		shared, former := s.newStore(db, fencesql.WithTable(first+".redlock_fence")), s.own(resource)
+		require.NoError(t, shared.CreateTable(t.Context()))
+		require.NoError(t, s.store.Tx(s.own(resource), nothing))
+		require.ErrorIs(t, shared.Tx(former, forbidden(t)), fencesql.ErrStale)
+
+		require.NoError(t, s.newStore(db, fencesql.WithTable(own+".redlock_fence")).CreateTable(t.Context()))
+		require.NoError(t, errors.Join(s.newStore(db).CreateTable(t.Context()), s.store.CreateTable(t.Context())), "both tables exist")
+	})
+}
+
+func TestAnAdministratorOfMariaDBCreatesATableForEachApplication(t *testing.T) {
+	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
+		other := s.open(s.create(t).DSN())
+		require.NoError(t, s.newStore(other).CreateTable(t.Context()))
+	})
+}
+
+func TestServicesThatStartTogetherMakeOneTable(t *testing.T) {
+	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		var services []database
+		for i := range 4 {
+			s.exec("CREATE SCHEMA service%d", i)
+			services = append(services, s.open(fmt.Sprintf("%s&search_path=service%d&default_transaction_isolation=serializable", s.dsn, i)))
+		}
+		for round := range 10 {
+			name := fmt.Sprint("fence", round)
+			var results []func() error
+			for _, db := range services {
+				store := s.newStore(db, fencesql.WithTable(name))
+				results = append(results, background(func() error { return store.CreateTable(t.Context()) }))
+			}
+			for _, result := range results {
+				if err := result(); err != nil {
+					require.ErrorContains(t, err, "it exists in schema service")
+				}
+			}
+			require.EqualValues(t, 1, s.number("SELECT count(*) FROM pg_tables WHERE tablename = '"+name+"'"), "a second table")
+		}
 	})
 }
 

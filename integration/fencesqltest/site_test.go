@@ -208,7 +208,7 @@ func (s *site) own(resources ...string) context.Context {
 	for _, name := range resources {
 		require.NoError(s.t, s.node.Client().Del(s.t.Context(), "lock:"+name).Err())
 	}
-	l, err := s.newPool().MultiLock(s.t.Context(), resources, redlock.WithLease(30*time.Second))
+	l, err := s.newPool().MultiLock(redlock.Outside(s.t.Context()), resources, redlock.WithLease(30*time.Second))
 	require.NoError(s.t, err)
 	return s.patient(context.WithoutCancel(l.Context()))
 }

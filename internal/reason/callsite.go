@@ -38,16 +38,6 @@ func CallerOutside(pkg string) string {
 	return ""
 }
 
-// IsCalledFrom returns whether this goroutine is in a call of the function with this full name.
-func IsCalledFrom(function string) bool {
-	for f := range frames() {
-		if f.Function == function {
-			return true
-		}
-	}
-	return false
-}
-
 // frames has the whole stack of this goroutine, from the caller of its caller outwards.
 func frames() iter.Seq[runtime.Frame] {
 	calls := make([]uintptr, 64)

@@ -10,18 +10,17 @@ package txscope
 
 import (
 	"context"
-	"reflect"
-	"runtime"
 	"slices"
 	"sync"
-
-	"github.com/redlock/redlock/internal/reason"
+	"sync/atomic"
 )
 
 // Scope is one run of a transaction's function.
 type Scope struct {
-	tx     any      // the *sql.Tx, or the connection of pgx; read-only, like tokens
-	tokens []string // of the write locks under which it began
+	// Set by Run, then read-only.
+	tx     any             // the *sql.Tx, or the connection of pgx
+	ctx    context.Context // with which it began
+	tokens []string        // of that ctx's write locks
 
 	mu      sync.Mutex // guards the fields below
 	outcome Outcome
@@ -31,7 +30,7 @@ type Scope struct {
 // Outcome is what has happened to locks while the function ran.
 type Outcome struct {
 	Unclaimed []Lock
-	Refused   error // the first error of a claim; the transaction must not be committed then
+	Refused   error // the first error of a claim or refusal of a lock call; it forbids the commit
 }
 
 // Lock is a write lock that was taken inside a transaction.
@@ -43,63 +42,96 @@ type Lock struct {
 // running has the scopes whose function has not returned. There is at most one for each open
 // connection to a database.
 var running struct {
+	count atomic.Int64 // spares other programs the lock and the stack walk
+
 	sync.RWMutex
-	scopes []*Scope
+	scopes []*Scope // a scope's number is its index + 1; nil where a number is free
 }
 
-type key struct{}
+type (
+	scopeKey struct{} // for the *Scope whose function got the ctx
+	exitKey  struct{} // for the *exit of the last Leave
+)
 
-// Run calls the function of the transaction tx, which has claimed the locks with these tokens.
+// Run calls the function of the transaction tx, which has claimed the locks with these tokens. The
+// goroutine must not be inside another Run.
 func Run(ctx context.Context, tx any, tokens []string, fn func(context.Context) error) (o Outcome, err error) {
-	s := &Scope{tx: tx, tokens: tokens}
-	running.Lock()
-	running.scopes = append(running.scopes, s)
-	running.Unlock()
-	defer func() { o = s.end() }()
-	return o, fn(context.WithValue(ctx, key{}, s))
+	s := &Scope{tx: tx, ctx: ctx, tokens: tokens}
+	number := s.begin()
+	defer func() { o = s.end(number) }()
+	return o, callNumbered(number, func() error { return fn(context.WithValue(ctx, scopeKey{}, s)) })
 }
 
-var runName = runtime.FuncForPC(reflect.ValueOf(Run).Pointer()).Name()
-
-func (s *Scope) end() Outcome {
+// begin registers s under the lowest free number.
+func (s *Scope) begin() (number int) {
+	running.count.Add(1)
 	running.Lock()
-	running.scopes = slices.DeleteFunc(running.scopes, func(other *Scope) bool { return other == s })
+	defer running.Unlock()
+	if i := slices.Index(running.scopes, nil); i >= 0 {
+		running.scopes[i] = s
+		return i + 1
+	}
+	running.scopes = append(running.scopes, s)
+	return len(running.scopes)
+}
+
+func (s *Scope) end(number int) Outcome {
+	running.Lock()
+	running.scopes[number-1] = nil
 	running.Unlock()
+	running.count.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
 	return s.outcome
 }
 
-// Inside returns whether a call runs in the goroutine of a transaction's function, or has that
-// function's ctx. tokens are those of ctx's locks: redlock.Outside drops them, and so leaves the
-// transaction behind.
-func Inside(ctx context.Context, tokens []string) bool {
-	return marked(ctx, tokens) != nil || reason.IsCalledFrom(runName)
+// Leave returns a ctx whose calls belong to no transaction, unless that is begun with the result.
+func Leave(ctx context.Context) context.Context { return &exit{ctx} }
+
+// exit is a result of Leave. It is its own key, so that any ctx tells whether it comes from it.
+type exit struct{ context.Context }
+
+func (e *exit) Value(key any) any {
+	if key == (exitKey{}) || key == e {
+		return e
+	}
+	return e.Context.Value(key)
 }
 
-// Around returns the transaction that a call with these locks in its ctx belongs to; nil if there
-// is none.
-//
-// The function may have gone on with the ctx that Tx got, which has no mark. An open transaction
-// under the same lock does not tell by itself, because other goroutines may share that lock, as a
-// leader's do. So then the stack decides, and only then is it walked. The stack cannot say which
-// transaction it is in, so if the lock has open ones on two databases, neither is blamed.
-func Around(ctx context.Context, tokens []string) *Scope {
-	if s := marked(ctx, tokens); s != nil {
-		return s
+// Inside returns whether a call runs in the goroutine of a transaction's function, or has that
+// function's ctx and has not left it.
+func Inside(ctx context.Context) bool {
+	return ofGoroutine() != nil || ofContext(ctx).unlessLeft(ctx) != nil
+}
+
+// Around returns the transaction that a call belongs to, by its goroutine or else by its ctx; nil
+// if there is none, or ctx has left it.
+func Around(ctx context.Context) *Scope {
+	if s := ofGoroutine(); s != nil {
+		return s.unlessLeft(ctx)
 	}
-	if s := find(func(s *Scope) bool { return s.isUnder(tokens) }); s != nil && reason.IsCalledFrom(runName) {
-		return s
-	}
-	return nil
+	return ofContext(ctx).unlessLeft(ctx)
 }
 
 // Of returns the scope of a transaction whose function is running; nil for any other.
 func Of(tx any) *Scope { return find(func(s *Scope) bool { return s.tx == tx }) }
 
-func marked(ctx context.Context, tokens []string) *Scope {
-	if s, ok := ctx.Value(key{}).(*Scope); ok && s.isUnder(tokens) {
+func ofGoroutine() *Scope {
+	if running.count.Load() == 0 {
+		return nil
+	}
+	number := stackNumber()
+	if number == 0 {
+		return nil
+	}
+	running.RLock()
+	defer running.RUnlock()
+	return running.scopes[number-1]
+}
+
+func ofContext(ctx context.Context) *Scope {
+	if s, ok := ctx.Value(scopeKey{}).(*Scope); ok {
 		// The ctx may outlive the function, in a goroutine or in a lock's Context.
 		return find(func(other *Scope) bool { return other == s })
 	}
@@ -107,19 +139,35 @@ func marked(ctx context.Context, tokens []string) *Scope {
 }
 
 // find returns the running scope that matches; nil if none does, or several do.
-func find(match func(*Scope) bool) *Scope {
+func find(match func(*Scope) bool) (found *Scope) {
 	running.RLock()
 	defer running.RUnlock()
-	i := slices.IndexFunc(running.scopes, match)
-	if i < 0 || slices.ContainsFunc(running.scopes[i+1:], match) {
-		return nil
+	for _, s := range running.scopes {
+		if s != nil && match(s) {
+			if found != nil {
+				return nil
+			}
+			found = s
+		}
 	}
-	return running.scopes[i]
+	return found
 }
 
-func (s *Scope) isUnder(tokens []string) bool {
-	return slices.ContainsFunc(s.tokens, func(token string) bool { return slices.Contains(tokens, token) })
+// unlessLeft returns s, which may be nil, or nil if ctx comes from Leave. A Leave that the
+// transaction's own ctx comes from does not count: that one left an outer lock, as a leader's
+// workers do.
+func (s *Scope) unlessLeft(ctx context.Context) *Scope {
+	if s == nil {
+		return nil
+	}
+	if e := ctx.Value(exitKey{}); e != nil && s.ctx.Value(e) == nil {
+		return nil
+	}
+	return s
 }
+
+// IsUnder returns whether the transaction began under the lock with this token.
+func (s *Scope) IsUnder(token string) bool { return slices.Contains(s.tokens, token) }
 
 // Taken records a new lock.
 func (s *Scope) Taken(l Lock) {
@@ -133,7 +181,7 @@ func (s *Scope) Claimed(tokens []string) {
 	})
 }
 
-// Refused records that a claim has failed.
+// Refused records that a claim has failed, or that a lock call was refused.
 func (s *Scope) Refused(err error) {
 	s.update(func(o *Outcome) {
 		if o.Refused == nil {

@@ -1,0 +1,63 @@
+package txscope
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// below calls fn that many frames further down the stack.
+//
+//go:noinline
+func below(frames int, fn func()) {
+	if frames == 0 {
+		fn()
+		return
+	}
+	below(frames-1, fn)
+}
+
+func TestTheStackTellsItsNumberAtAnyDepth(t *testing.T) {
+	for n := range 600 {
+		require.NoError(t, callNumbered(n, func() error {
+			below(n, func() { require.Equal(t, n, stackNumber()) })
+			return nil
+		}))
+	}
+}
+
+func TestAPanicFreesTheNumber(t *testing.T) {
+	require.Panics(t, func() { _, _ = Run(t.Context(), 1, nil, func(context.Context) error { panic("bug") }) })
+	require.Nil(t, Of(1))
+	require.Zero(t, running.count.Load())
+}
+
+// BenchmarkPayment is all that this package does for one lock call and its transaction, 30 frames
+// down the stack, while 64 other transactions are open.
+func BenchmarkPayment(b *testing.B) {
+	ctx, stop := context.WithCancel(b.Context())
+	var open, others sync.WaitGroup
+	defer others.Wait()
+	defer stop()
+	for i := range 64 {
+		open.Add(1)
+		others.Go(func() {
+			_, _ = Run(ctx, i, nil, func(context.Context) error {
+				open.Done()
+				<-ctx.Done()
+				return nil
+			})
+		})
+	}
+	open.Wait()
+	below(30, func() {
+		for b.Loop() {
+			if Around(ctx) != nil || Inside(ctx) {
+				b.Fatal("the payment is inside another transaction")
+			}
+			_, _ = Run(ctx, b, nil, func(context.Context) error { return nil })
+		}
+	})
+}
