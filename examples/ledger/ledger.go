@@ -126,13 +126,14 @@ var ErrRejected = errors.New("rejected by the bank")
 
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key
 // that it has seen. Call it regularly. It returns redlock.ErrHeld while another process sends.
-// It begins no payout after a minute, or after 20 failures in a row without ErrRejected. The error
-// names the last five failures. A failed payout backs off, and calls can return nil meanwhile.
-// Each send gets 10 s: if you raise that, raise the first back-off and WithMaxHold, too.
-func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
-	return l.pool.Do(ctx, "payouts", func(ctx context.Context) (err error) {
+// It begins no payout after caller has ended, after a minute, or after 20 failures in a row without
+// ErrRejected. The error names the last five failures. A failed payout backs off, and calls can
+// return nil meanwhile. Each send gets 10 s: if you raise that, raise the first back-off and
+// WithMaxHold, too.
+func (l *Ledger) SendPayouts(caller context.Context, send func(context.Context, Transfer) error) error {
+	return l.pool.Do(caller, "payouts", func(ctx context.Context) (err error) {
 		var failed []error
-		for began, inARow := time.Now(), 0; err == nil && time.Since(began) < time.Minute; {
+		for began, inARow := time.Now(), 0; err == nil && caller.Err() == nil && time.Since(began) < time.Minute; {
 			var t Transfer
 			if err = l.retry(ctx, t.takeNext); err != nil {
 				break
@@ -157,7 +158,7 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 		if more := len(failed) - 5; more > 0 {
 			failed = append(failed[more:], fmt.Errorf("%d more payouts have failed", more))
 		}
-		return errors.Join(append(failed, err, ctx.Err())...)
+		return errors.Join(append(failed, err, ctx.Err(), caller.Err())...)
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(90*time.Second))
 }
 
