@@ -110,7 +110,7 @@ var fencesqlMutants = []mutant{
 		one("fencesql/mysql.go", "== nil && all", "== nil"),
 		check{fencesql, "TestOnlyAnErrorThatRollsBackExplainsAMissingSavepoint", "unknown:true"}},
 	{"fencesql wants a claim under Outside",
-		one("nested.go", "txscope.Leave(ctx)) }", "ctx) }; var _ = txscope.Leave"),
+		one(txscope, "return &exit{ctx}", "return ctx"),
 		check{fencesql, acceptsOthers, "Outside"}},
 	{"fencesql wants a claim of a reentrant lock",
 		one("unclaimed.go", " || l.isReentrant()", ""),
