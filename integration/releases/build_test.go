@@ -81,18 +81,28 @@ func (r release) source(t testing.TB) string {
 
 // command returns the path of the release's redlock command.
 func (r release) command(t testing.TB) string {
-	return buildOnce(t, r.revision+"/redlock", func() string { return r.compile(t, filepath.Join(r.cacheDir(t), "redlock"), "./cmd/redlock") })
+	return buildOnce(t, r.revision+"/redlock", func() string { return r.compile(t, filepath.Join(r.cacheDir(t), "redlock"), ".", "./cmd/redlock") })
 }
 
 // program returns the path of a program of testdata, compiled with the release's library.
 func (r release) program(t testing.TB, name string) string {
-	file, err := filepath.Abs(filepath.Join("testdata", name, "main.go"))
-	require.NoError(t, err)
-	return buildOnce(t, r.revision+"/"+name, func() string { return r.compile(t, filepath.Join(buildDir, r.revision+"-"+name), file) })
+	return r.programIn(t, ".", name, "main.go")
 }
 
-func (r release) compile(t testing.TB, path, target string) string {
-	output(t, r.source(t), "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", path, target)
+// programIn is program for the given files, with the dependencies of one of the release's modules.
+func (r release) programIn(t testing.TB, module, name string, files ...string) string {
+	dir, err := filepath.Abs(filepath.Join("testdata", name))
+	require.NoError(t, err)
+	var paths []string
+	for _, file := range files {
+		paths = append(paths, filepath.Join(dir, file))
+	}
+	return buildOnce(t, r.revision+"/"+name, func() string { return r.compile(t, filepath.Join(buildDir, r.revision+"-"+name), module, paths...) })
+}
+
+func (r release) compile(t testing.TB, path, module string, targets ...string) string {
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-s", "-o", path}, targets...)
+	output(t, filepath.Join(r.source(t), module), "go", args...)
 	return path
 }
 

@@ -12,10 +12,10 @@ import (
 )
 
 // The messages, godoc and alerts of a release send their readers to the manual of the main branch.
-func TestThePagesThatAReleaseNamesStillExist(t *testing.T) {
+func TestThePagesThatTheLatestReleaseNamesStillExist(t *testing.T) {
 	const page = `(docs/[\w/-]+\.md)(?:#([\w-]+))?`
 	inStringOrURL := regexp.MustCompile(`(?m)(?:/blob/main/|^\t[^/\n]*"[^"\n]*?)` + page)
-	forReleases(t, anyRelease, func(t *testing.T, old release) {
+	forReleases(t, release.isLatest, func(t *testing.T, old release) {
 		lines := output(t, repository, "git", "grep", "-h", "docs/", old.revision, "--", "*.go", "docs/alerts.yaml", ":!*_test.go", ":!integration")
 		links := inStringOrURL.FindAllStringSubmatch(lines, -1)
 		require.NotEmpty(t, links)

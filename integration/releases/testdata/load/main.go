@@ -1,5 +1,5 @@
-// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per
-// second.
+// Load takes locks with default settings, and prints one number: the calls per second, or with
+// -held the bytes of heap for each held lock. No two callers share a resource.
 package main
 
 import (
@@ -14,71 +14,118 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
 )
 
-var byDo = flag.Bool("do", false, "call Do in place of Lock and Unlock")
+var (
+	prefix   = flag.String("prefix", "lock:", "the key prefix")
+	database = flag.String("database", "", "the DSN of PostgreSQL, for -pay")
+	callers  = flag.Int("callers", 1, "how many goroutines lock")
+	byDo     = flag.Bool("do", false, "call Do in place of Lock and Unlock")
+	pay      = flag.Bool("pay", false, "make the README's payment")
+	first    = flag.Bool("first", false, "open a new pool for each call")
+	held     = flag.Bool("held", false, "measure the heap")
+	ctxKind  = flag.String("ctx", "background", `or each call has a ctx of its own, with "cancel" or a "deadline"`)
+	safe     = flag.Bool("safe", false, "pass the options that this release needs to keep money right")
+)
+
+// The options of -safe. Only options.go sets them.
+var (
+	lockOptions  []redlock.LockOption
+	storeOptions []fencesql.Option
+)
 
 func main() {
-	prefix := flag.String("prefix", "lock:", "the key prefix")
-	callers := flag.Int("callers", 1, "how many goroutines lock")
-	first := flag.Bool("first", false, "open a new pool for each pair")
 	flag.Parse()
-	open := func() *redlock.Pool {
-		pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithKeyPrefix(*prefix))
-		check(err)
-		return pool
+	if !*safe {
+		lockOptions, storeOptions = nil, nil
 	}
-	measure := func(d time.Duration) int64 { return firstPairs(open, d) }
-	if !*first {
-		pool := open()
-		defer pool.Close()
-		measure = func(d time.Duration) int64 { return load(pool, *callers, d) }
+	if *first {
+		fmt.Println(perSecond(firstCalls))
+		return
 	}
+	pool := open()
+	defer pool.Close()
+	switch {
+	case *held:
+		fmt.Println(bytesPerHeldLock(pool))
+	case *pay:
+		fmt.Println(perSecond(inParallel(payments(pool))))
+	default:
+		fmt.Println(perSecond(inParallel(func(account string, _ int64) { underLock(pool, account, nothing) })))
+	}
+}
 
-	measure(200 * time.Millisecond) // connect and warm up
+func open() *redlock.Pool {
+	pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithKeyPrefix(*prefix))
+	check(err)
+	return pool
+}
+
+// A load makes calls for d, and returns their number.
+type load func(d time.Duration) int64
+
+func perSecond(run load) float64 {
+	run(200 * time.Millisecond) // connect and warm up
 	began := time.Now()
-	fmt.Println(float64(measure(800*time.Millisecond)) / time.Since(began).Seconds())
+	return float64(run(800*time.Millisecond)) / time.Since(began).Seconds()
 }
 
-// load returns how many pairs the callers have made in d.
-func load(pool *redlock.Pool, callers int, d time.Duration) int64 {
-	var pairs atomic.Int64
-	var stop atomic.Bool
-	var wg sync.WaitGroup
-	for i := range callers {
-		wg.Go(func() {
-			resource, n := fmt.Sprint("account:", i), int64(0)
-			for ; !stop.Load(); n++ {
-				check(pair(context.Background(), pool, resource))
-			}
-			pairs.Add(n)
-		})
+// inParallel lets each caller repeat a call with its own account, and the number of its calls.
+func inParallel(call func(account string, n int64)) load {
+	return func(d time.Duration) int64 {
+		var calls atomic.Int64
+		var stop atomic.Bool
+		var wg sync.WaitGroup
+		for i := range *callers {
+			wg.Go(func() {
+				account, n := fmt.Sprint("account:", i), int64(0)
+				for ; !stop.Load(); n++ {
+					call(account, n)
+				}
+				calls.Add(n)
+			})
+		}
+		time.Sleep(d)
+		stop.Store(true)
+		wg.Wait()
+		return calls.Load()
 	}
-	time.Sleep(d)
-	stop.Store(true)
-	wg.Wait()
-	return pairs.Load()
 }
 
-// firstPairs returns how often in d a pool was opened, made one pair, and was closed.
-func firstPairs(open func() *redlock.Pool, d time.Duration) (pairs int64) {
-	for end := time.Now().Add(d); time.Now().Before(end); pairs++ {
+// firstCalls opens a pool for each call, and closes it.
+func firstCalls(d time.Duration) (calls int64) {
+	for end := time.Now().Add(d); time.Now().Before(end); calls++ {
 		pool := open()
-		check(pair(context.Background(), pool, "account"))
+		underLock(pool, "account", nothing)
 		check(pool.Close())
 	}
-	return pairs
+	return calls
 }
 
-func pair(ctx context.Context, pool *redlock.Pool, resource string) error {
+func underLock(pool *redlock.Pool, resource string, work func(context.Context) error) {
+	ctx, cancel := callContext()
+	defer cancel()
 	if *byDo {
-		return pool.Do(ctx, resource, func(context.Context) error { return nil })
+		check(pool.Do(ctx, resource, work, lockOptions...))
+		return
 	}
 	lock, err := pool.Lock(ctx, resource)
-	if err != nil {
-		return err
+	check(err)
+	check(work(ctx))
+	check(lock.Unlock(ctx))
+}
+
+func nothing(context.Context) error { return nil }
+
+func callContext() (context.Context, context.CancelFunc) {
+	switch *ctxKind {
+	case "cancel":
+		return context.WithCancel(context.Background())
+	case "deadline":
+		return context.WithTimeout(context.Background(), time.Minute)
 	}
-	return lock.Unlock(ctx)
+	return context.Background(), func() {}
 }
 
 func check(err error) {
