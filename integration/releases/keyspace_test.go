@@ -56,9 +56,14 @@ func newKeyspaceOf(t *testing.T, n int, opts []servers.Option, clients ...releas
 	}
 	k := &keyspace{Set: servers.Start(t, n, opts...), t: t, ttl: 5 * time.Second, guard: 5 * time.Second}
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
-		k.ttl, k.guard, k.failover = 30*time.Second, 30*time.Second, 15*time.Second
+		k.useDefaults()
 	}
 	return k
+}
+
+// useDefaults gives the commands the settings of a pool without options.
+func (k *keyspace) useDefaults() {
+	k.ttl, k.guard, k.failover = 30*time.Second, 30*time.Second, 15*time.Second
 }
 
 // redlock starts a release's command for these servers.
