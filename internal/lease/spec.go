@@ -33,7 +33,7 @@ type Terms struct {
 	// lease above the guard is "long": it is renewed until its end.
 	Fixed        bool
 	LongLease    time.Duration // the duration of a long lease, or 0
-	ConfirmedFor time.Duration // a long lease's TTL: how long a confirmation is trusted
+	ConfirmedFor time.Duration // the TTL of a long lease, and of any lease after Close
 }
 
 // Life returns the expiry that Extend gives the keys.
@@ -53,6 +53,7 @@ type Policy struct {
 	NodeTimeout time.Duration
 	MinHold     time.Duration // how long others are kept out, however early Unlock comes
 	Grace       time.Duration // how long before the deadline the work's ctx ends
+	WriteGrace  time.Duration // for work to finish, and for an interrupted write to land
 	Label       string
 	Permits     int // of a semaphore; otherwise 0
 }
