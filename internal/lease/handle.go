@@ -40,14 +40,14 @@ type handleCore struct {
 }
 
 // Open makes h the first handle of a lock that was just taken at the given call site. WithMaxHold
-// and the minimum hold count from now.
+// counts from now; for the minimum hold, see holdFrom.
 func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h.join(a, at)
 	a.proof.began = a.env.Clock.Now() // the winner of a split vote has waited since its grant
 	if a.MinHold > 0 {
-		a.proof.long.keep = Span{a.proof.began, a.MinHold}
+		a.proof.long.keep = Span{a.proof.began, a.holdFrom(a.proof.began)}
 	}
 	if a.proof.LongLease > 0 {
 		// Like a fixed lease, a long lease counts from the request.

@@ -79,12 +79,27 @@ func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	return most + d.Allowance(most)
 }
 
+// MostCredit returns how much of a minimum hold may have passed before the grant. The rest must
+// keep out the hosts that have waited alongside, for example through a restart of the nodes.
+func MostCredit(hold time.Duration) time.Duration { return hold / 10 }
+
+// holdFrom returns how long the minimum hold lasts from now, when the lock has just been granted. A
+// job's hold counts from its call, up to MostCredit. A call that has queued for longer is on no
+// schedule, and gets the whole hold, as do leaders, readers and adopted locks.
+func (a *Acquisition) holdFrom(now clock.Instant) time.Duration {
+	sinceCall, least := a.proof.keep(), a.MinHold-MostCredit(a.MinHold)
+	if rest := sinceCall.left(now); sinceCall.isSet() && (rest >= least || !a.AwaitsHolder) {
+		return max(rest, least)
+	}
+	return a.MinHold
+}
+
 // StoreOnce makes the round that completes an acquire with WithOnce. It gives the keys the expiry
 // of the whole minimum hold before the job begins, so that the hold survives a crash.
 func (a *Acquisition) StoreOnce() *Round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return newRound(storingOnce, a, max(a.proof.TTL, a.MinHold))
+	return newRound(storingOnce, a, max(a.proof.TTL, a.holdFrom(a.env.Clock.Now())))
 }
 
 // EarlyHold makes a renewal that extends the keys to the end of the minimum hold. Unlock normally

@@ -14,7 +14,7 @@ type Spec struct {
 	Ticket      Ticket
 	FirstKey    int    // index of a waiting MultiLock's blocking key, which the nodes check first
 	Predecessor string // Handoff, Adopt: the token that the keys must hold; empty for free keys
-	Limit       Span   // Handoff: for how long the lock may be in transit
+	Limit       Span   // Handoff: the time in transit. A job: its minimum hold, from the call
 }
 
 // Settings are the options of one lock. Acquisitions point into the struct, so it must not change.
@@ -55,6 +55,8 @@ type Policy struct {
 	Grace       time.Duration // how long before the deadline the work's ctx ends
 	Label       string
 	Permits     int // of a semaphore; otherwise 0
+
+	AwaitsHolder bool // a call with a minimum hold waits for a holder: it has its own WithMaxWait
 }
 
 // Names is what a lock covers: its resources, sorted, and then the key of each. It is read-only.

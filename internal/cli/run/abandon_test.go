@@ -31,7 +31,7 @@ func TestAHoldWhoseConfirmationIsLostDoesNotSkipTheJobInSilence(t *testing.T) {
 					defer time.AfterFunc(outage, p.Accept).Stop()
 				}
 				began := time.Now()
-				lock, err := r.tryUntilDecided(t.Context(), pool, []string{"k"}, r.once)
+				lock, err := r.lockKeys(t.Context(), pool, []string{"k"})
 				if outage < maxSilence {
 					require.NoError(t, err)
 					require.Greater(t, time.Since(began), outage, "the first attempt has succeeded")

@@ -59,10 +59,6 @@ func holderOf(err error) *redlock.Holder {
 	if errors.As(err, &denial) {
 		return denial.Holder
 	}
-	var found foundHold
-	if errors.As(err, &found) {
-		return found.Holder
-	}
 	return nil
 }
 
@@ -101,39 +97,30 @@ func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	}
 }
 
-// lockKeys calls the pool as --wait, --once and --min-hold say.
+// lockKeys calls the pool as --wait and --nonblock say.
 func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
-	switch _, hold := r.hold(); {
+	switch {
 	case r.triesOnce():
-		return r.tryLock(ctx, pool, keys)
+		return r.lock(ctx, pool, keys, redlock.WithMaxWait(0))
 	case r.waitGiven:
 		ctx, cancel := context.WithTimeout(ctx, r.wait)
 		defer cancel()
+		if r.minHoldGiven { // the option only makes the call wait for a holder: ctx is the limit
+			return r.lock(ctx, pool, keys, redlock.WithMaxWait(longestHold))
+		}
 		return r.lock(ctx, pool, keys)
-	case hold > 0:
-		return r.tryUntilDecided(ctx, pool, keys, hold)
 	}
 	return r.lock(ctx, pool, keys)
 }
 
-func (r *runner) lock(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
+func (r *runner) lock(ctx context.Context, pool *redlock.Pool, keys []string, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	switch {
 	case r.shared:
-		return pool.RLock(ctx, keys[0])
+		return pool.RLock(ctx, keys[0], opts...)
 	case len(keys) > 1:
-		return pool.MultiLock(ctx, keys)
+		return pool.MultiLock(ctx, keys, opts...)
 	}
-	return pool.Lock(ctx, keys[0], r.lockOptions()...)
-}
-
-func (r *runner) tryLock(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
-	switch {
-	case r.shared:
-		return pool.TryRLock(ctx, keys[0])
-	case len(keys) > 1:
-		return pool.TryMultiLock(ctx, keys)
-	}
-	return pool.TryLock(ctx, keys[0], r.lockOptions()...)
+	return pool.Lock(ctx, keys[0], append(opts, r.lockOptions()...)...)
 }
 
 // showWait shows on a terminal what keeps us from the lock.

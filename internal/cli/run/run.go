@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/spf13/cobra"
 )
 
@@ -17,7 +18,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run --nonblock db:orders db:ledger -- ./backup.sh
   redlock run --permits 2 reboot -- ./reboot.sh
-  redlock run -E 0 --once 20h --max-hold 12h --wait-children bill -- ./bill`,
+  redlock run -E 0 --once 20h --max-hold 12h --wait-children news -- ./send`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -78,11 +79,13 @@ func (r *runner) run(keys, args []string) error {
 
 	// 2. Wait for the lock.
 	signals := catchSignals(endingSignals)
+	asked := time.Now()
 	lock, err := r.acquire(pool, keys, signals)
 	if err != nil {
 		return r.abandon(pool, lock, err)
 	}
-	holdEnds := time.Now().Add(r.minHold)
+	// The minimum hold lasts at least this long, because a part of the wait may count towards it.
+	holdEnds := time.Now().Add(r.minHold - min(time.Since(asked), lease.MostCredit(r.minHold)))
 
 	// 3. Run the command until the whole job has ended.
 	notifyUnlessIgnored(signals, otherSignals)

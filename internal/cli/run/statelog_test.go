@@ -34,7 +34,9 @@ func (n *notes) after(d time.Duration) []string {
 	return slices.Clone(n.lines)
 }
 
-func heldBy(label string) error { return foundHold{&redlock.Holder{Label: label}} }
+func heldBy(label string) error {
+	return errors.Join(redlock.ErrHeld, &redlock.QuorumError{Holder: &redlock.Holder{Label: label}})
+}
 
 func TestAStandbyLogsChangesAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
