@@ -37,35 +37,48 @@ func (c *lockCall) isJob() bool { return c.MinHold > 0 && !c.Leads && c.Mode == 
 // that every call waits for an ending hold.
 func (p *Pool) lockJob(ctx context.Context, c *lockCall, mode callMode) (l *Lock, err error) {
 	c.Limit = lease.Span{From: p.clock.Now(), Length: c.MinHold}
-	for ; ; c.attempt++ {
-		switch {
-		case mode == nonBlocking || c.wait.isOver(p.clock.Mono().Sub(c.since)):
+	// A call with a shorter wait tries first. If all hosts left the nodes' queues just as the hold
+	// ended, the key would be reserved for one that has left, and none would get it.
+	queues := mode == blocking && c.AwaitsHolder
+	if queues && c.wait.maxWait.d > endingTime(c.MinHold) {
+		return p.waitLock(ctx, c)
+	}
+	for {
+		if mode == nonBlocking || queues || c.wait.isOver(0) {
 			l, err = p.tryLock(ctx, ctx, c)
-		case c.AwaitsHolder:
-			l, err = p.waitLock(ctx, c)
-		default:
+		} else {
 			l, err = p.tryThroughOutage(ctx, c)
 		}
 		failed, ok := err.(*QuorumError)
-		if !ok || failed.verdict != ErrHeld || !isEnding(failed.Holder, c.MinHold, p.clock.Mono().Sub(c.since)) {
+		if !ok || ctx.Err() != nil {
 			return l, err
 		}
-		// The nodes count whole milliseconds, rounded down.
-		if err := pauseAfter(ctx, failed, failed.Holder.Left+time.Millisecond, c.stop); err != nil {
+		c.attempt++
+		switch waited := p.clock.Mono().Sub(c.since); {
+		case failed.verdict == ErrHeld && isEnding(failed.Holder, c.MinHold, waited):
+			// The nodes count whole milliseconds, rounded down.
+			if err := pauseAfter(ctx, failed, failed.Holder.Left+time.Millisecond, c.stop); err != nil {
+				return nil, err
+			}
+		case queues && !c.wait.isOver(waited):
+			return p.waitLock(ctx, c)
+		default:
 			return nil, err
 		}
 	}
 }
 
-// isEnding reports whether h has the previous run's minimum hold, and loses it soon after the start
-// of a call that has waited so long. The keys of a running job may expire as soon, if its TTL is
+// endingTime returns how long after its start a call still waits for the previous run's hold.
+func endingTime(hold time.Duration) time.Duration { return min(longestEnding, lease.MostCredit(hold)) }
+
+// isEnding reports whether h has the previous run's minimum hold, and loses it within endingTime of
+// a call that has waited so long. The keys of a running job may expire as soon, if its TTL is
 // short. But only those of a hold expire at an age of about the hold's length.
 func isEnding(h *Holder, hold, waited time.Duration) bool {
 	if h == nil || h.Left < 0 {
 		return false
 	}
-	credit := lease.MostCredit(hold)
-	return waited+h.Left <= min(longestEnding, credit) && (h.Held+h.Left-hold).Abs() <= 2*credit
+	return waited+h.Left <= endingTime(hold) && (h.Held+h.Left-hold).Abs() <= 2*lease.MostCredit(hold)
 }
 
 // tryThroughOutage waits for the nodes, but never for a holder. A default WithMaxWait of the pool

@@ -106,6 +106,14 @@ func TestLeadersReadersAndCallsWithMaxWaitOutwaitAHold(t *testing.T) {
 	})
 }
 
+func TestAJobWithAShortMaxWaitGetsALockThatIsReleasedInTime(t *testing.T) {
+	forEachHold(t, "a plain holder", func(t *testing.T, ps Peers, hold func(time.Duration) LockOption) {
+		l := mustLock(t, testPool(t, ps))
+		time.AfterFunc(time.Second, func() { _ = l.Unlock(bg) })
+		require.NoError(t, testPool(t, ps).Do(bg, "a", nothing, hold(period), WithMaxWait(2*time.Second)))
+	})
+}
+
 // runPeriods has three hosts start a job in each period, up to jitter late. Their hold is as long as
 // the period.
 func runPeriods(t *testing.T, periods int, length, jitter time.Duration, call func(host int) error) {
@@ -145,6 +153,7 @@ func TestAHoldAsLongAsThePeriodRunsEachPeriod(t *testing.T) {
 	}
 }
 
+// A start that crept by the round trips of a new pool would be too late within a month.
 func TestADailyHoldRunsEachDayOnHostsThatExit(t *testing.T) {
 	skipIfShort(t)
 	const day = 24 * time.Hour
@@ -152,9 +161,9 @@ func TestADailyHoldRunsEachDayOnHostsThatExit(t *testing.T) {
 		call jobCall
 		days int
 	}{
-		"Do":      {doJob, 1000},
-		"TryLock": {limitedJobCalls["TryLock"], 50},
-		"no wait": {limitedJobCalls["no wait"], 50},
+		"Do":      {doJob, 100},
+		"TryLock": {limitedJobCalls["TryLock"], 30},
+		"no wait": {limitedJobCalls["no wait"], 30},
 	} {
 		forEachHold(t, name, func(t *testing.T, ps Peers, hold func(time.Duration) LockOption) {
 			useAndClose(t, testPool(t, ps))
