@@ -200,9 +200,7 @@ func ExampleWithOnce() {
 	}
 
 	for range 2 {
-		err := pool.Do(ctx, "newsletter", sendNewsletter,
-			redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour),
-			redlock.WithMaxWait(0), redlock.WithRunToCompletion())
+		err := pool.Do(ctx, "newsletter", sendNewsletter, redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour))
 		switch {
 		case errors.Is(err, redlock.ErrHeld):
 			fmt.Println("another host has today's run")

@@ -62,7 +62,7 @@ func TestAJobStopsWhenItsLockIsLost(t *testing.T) {
 func TestShutdownLetsACronJobMakeAllItsPayments(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		pool := f.newHost()
-		go OnOneHost(pool, "billing", time.Hour, func(ctx context.Context) error {
+		go OnOneHost(pool, "report", time.Hour, func(ctx context.Context) error {
 			for range 40 {
 				if err := pool.Do(ctx, "account:a", f.job("payment")); err != nil {
 					return err
@@ -80,7 +80,7 @@ func TestTheRefusalOfAnInnerLockFailsACronJobOnce(t *testing.T) {
 	for _, refusal := range []error{redlock.ErrHeld, redlock.ErrNoQuorum} {
 		inFleet(t, func(t *testing.T, f *fleet) {
 			logged := logMessages(t)
-			OnOneHost(f.newHost(), "billing", time.Hour, func(context.Context) error { return refusal }).Run()
+			OnOneHost(f.newHost(), "report", time.Hour, func(context.Context) error { return refusal }).Run()
 			require.Len(t, logged, 1)
 			require.Contains(t, <-logged, "cron job failed")
 		})

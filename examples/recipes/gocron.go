@@ -16,23 +16,22 @@ type gocronLocker struct {
 	interval time.Duration
 }
 
-// NewGocronLocker lets one host of several run each job. interval is the shortest time between two
-// runs of a job.
+// NewGocronLocker lets one host of several run each job. Nobody repeats a run that has failed
+// or crashed. interval is the shortest time between two runs of a job.
 func NewGocronLocker(pool *redlock.Pool, interval time.Duration) gocron.Locker {
 	return gocronLocker{pool, interval}
 }
 
 func (l gocronLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	var lock *redlock.Lock
-	name := "gocron:" + job
-	err := claimRun(ctx, name, l.interval, func(once redlock.LockOption) (err error) {
-		lock, err = l.pool.TryLock(ctx, name, once)
-		return err
-	})
-	if err == nil {
+	once := redlock.WithOnce(l.interval - l.interval/10) // the last tenth allows for a late start
+	lock, err := l.pool.Lock(ctx, "gocron:"+job, once)
+	switch {
+	case err == nil:
 		return gocronLock{lock, job}, nil
-	}
-	if !errors.Is(err, redlock.ErrHeld) { // claimRun has logged that
+	case errors.Is(err, redlock.ErrHeld):
+		// It is usually held by another host's run, but an extra run by hand looks the same.
+		slog.Info("run skipped: the job has already run in this interval", "job", job, "holder", err)
+	default:
 		slog.Error("gocron job skipped", "job", job, "error", err)
 	}
 	return nil, err

@@ -82,7 +82,7 @@ func (s *site) requireOnceAfterACrash(line string) {
 	s.waitForLog("ran\n")
 	crashing.Signal(syscall.SIGKILL)
 	crashing.Code()
-	require.GreaterOrEqual(s.t, holdingLong(s.ns, "daily-billing"), 2, "the job would run again after a TTL")
+	require.GreaterOrEqual(s.t, holdingLong(s.ns, "newsletter"), 2, "the job would run again after a TTL")
 	s.host(line).RequireExit(0)
 	require.Equal(s.t, "ran\n", s.log())
 }
@@ -117,7 +117,7 @@ func cronLine(t *testing.T) string {
 // cron mails whatever a job prints.
 func TestTheRecipeForCronIsSilentOnFewNodes(t *testing.T) {
 	for _, nodes := range []int{1, 2} {
-		s := newSite(t, "billing", "")
+		s := newSite(t, "send-news", "")
 		s.ns = redlocktest.Start(t, nodes)
 		for _, host := range []string{"runs the job", "skips it"} {
 			// The node timeout is for a busy machine.
@@ -144,8 +144,8 @@ func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Contains(t, line, "--wait-children")
-			newSite(t, "billing", "echo ran >> log").requireOnce(line)
-			newSite(t, "billing", "echo ran >> log; exec sleep 60").requireOnceAfterACrash(line)
+			newSite(t, "send-news", "echo ran >> log").requireOnce(line)
+			newSite(t, "send-news", "echo ran >> log; exec sleep 60").requireOnceAfterACrash(line)
 		})
 	}
 }

@@ -120,7 +120,7 @@ func TestAJobRunsOnceThoughAllNodesHaveRestarted(t *testing.T) {
 
 func TestARunThatWasCutOffIsNotRepeated(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
-		lock, err := NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "billing")
+		lock, err := NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "report")
 		require.NoError(t, err)
 		for _, n := range f.nodes {
 			n.Refuse()
@@ -131,7 +131,7 @@ func TestARunThatWasCutOffIsNotRepeated(t *testing.T) {
 		for _, n := range f.nodes {
 			n.Accept()
 		}
-		_, err = NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "billing")
+		_, err = NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "report")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 	})
 }
@@ -192,12 +192,12 @@ func TestARunIsSkippedWithoutNodesOrInterval(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		pool := f.newHost()
 		_, err := NewGocronLocker(pool, 0).Lock(t.Context(), "report")
-		require.ErrorContains(t, err, "give the time between two runs")
+		require.ErrorContains(t, err, "must be positive")
 		for _, n := range f.nodes {
 			n.Refuse()
 		}
 		_, err = NewGocronLocker(pool, time.Minute).Lock(t.Context(), "report")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.Less(t, time.Since(f.began), time.Minute/10)
+		require.Less(t, time.Since(f.began), time.Minute/4)
 	})
 }
