@@ -42,13 +42,13 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 }
 
 func TestACallsOptionsOverrideThePools(t *testing.T) {
-	o, err := newPoolOptions([]Option{WithLease(time.Minute), WithRestartGuard(time.Hour), WithLabel("pool"), WithRetry(1, 2)})
+	o, err := newPoolOptions([]Option{WithLease(time.Minute), WithRestartGuard(time.Hour), WithLabel("pool"), WithRetry(time.Second, time.Minute)})
 	require.NoError(t, err)
 	d, pause, err := o.settings(noOptions)
 	require.NoError(t, err)
 	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398*time.Millisecond - o.clock.Tick(), Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
 	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, WriteGrace: 5 * time.Second, Label: "pool"}, d.Policy)
-	require.Equal(t, pauseRange{1, 2}, pause.pauses)
+	require.Equal(t, pauseRange{time.Second, time.Minute}, pause.pauses)
 
 	d, _, err = o.settings(optionsOfCall([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")}))
 	require.NoError(t, err)

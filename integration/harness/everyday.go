@@ -282,7 +282,7 @@ func (d *Everyday) recordRun(rec *redlocktest.Recorder, resource string, began t
 	now := d.w.History.Now()
 	for _, kind := range []redlocktest.Kind{redlocktest.Acquired, redlocktest.Releasing, redlocktest.Released} {
 		rec.Add(redlocktest.Record{
-			Kind: kind, At: now, Began: began, Deadline: now + jobOnce, Hold: resource + " of " + rec.Name(), Resources: []string{resource}, Fence: fence,
+			Kind: kind, At: now, Began: began, Deadline: now + jobOnce*9/10, Hold: resource + " of " + rec.Name(), Resources: []string{resource}, Fence: fence,
 		})
 	}
 }

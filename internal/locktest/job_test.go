@@ -114,8 +114,8 @@ func TestAJobWithAShortMaxWaitGetsALockThatIsReleasedInTime(t *testing.T) {
 	})
 }
 
-// runPeriods has three hosts start a job in each period, up to jitter late. Their hold is as long as
-// the period.
+// runPeriods has three hosts start a job in each period, up to jitter late, and checks that one of
+// them runs it.
 func runPeriods(t *testing.T, periods int, length, jitter time.Duration, call func(host int) error) {
 	random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
 	for i := range periods {
@@ -170,6 +170,8 @@ func TestADailyHoldRunsEachDayOnHostsThatExit(t *testing.T) {
 			ps.delay(100 * time.Millisecond)
 			runPeriods(t, c.days, day, 8*time.Second, func(int) error {
 				p := poolOf(t, ClientOptions(ps), WithLogger(nil))
+				// A call that waits for the holder fails, instead of polling for a day.
+				defer time.AfterFunc(time.Minute, func() { _ = p.Close() }).Stop()
 				return errors.Join(c.call(p, hold(day)), p.Close())
 			})
 		})

@@ -157,7 +157,7 @@ func TestOnlyThePermitThatIsKeptGetsALongKey(t *testing.T) {
 		ps := NewPeers(t, 3)
 		holder, p := warmPool(t, ps), warmPool(t, ps)
 		all := takeAll(t, holder, 4)
-		got := awaitPermit(t, p, 4, option)
+		got := awaitPermit(t, p, 4, option, WithMaxWait(time.Hour))
 		unlockTogether(t, all)
 		if l := requireServed(t, got, time.Millisecond); name != "lease" {
 			require.NoError(t, l.Unlock(bg))

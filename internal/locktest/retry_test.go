@@ -34,7 +34,7 @@ func TestACtxThatEndsInARoundKeepsTheReasonOfTheOneBefore(t *testing.T) {
 		ps.delay(10 * time.Millisecond)
 		for i := range 20 {
 			ctx, cancel := context.WithTimeout(bg, time.Duration(40+i)*time.Millisecond)
-			_, err := rival.Lock(ctx, "a", WithRetry(time.Microsecond, time.Microsecond))
+			_, err := rival.Lock(ctx, "a", WithRetry(time.Microsecond, time.Millisecond))
 			require.ErrorIs(t, err, ErrHeld)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			cancel()

@@ -16,7 +16,7 @@ func borrowed(text string) (s string, reuse func()) {
 }
 
 func TestALockKeepsItsNameAndLabelWhenTheirBytesAreReused(t *testing.T) {
-	kinds := map[string]LockOption{"a lock": nil, "a permit": WithPermits(2), "a minimum hold": WithMinHold(1)}
+	kinds := map[string]LockOption{"a lock": nil, "a permit": WithPermits(2), "a minimum hold": WithMinHold(time.Second)}
 	inBubbles(t, kinds, func(t *testing.T, _ string, kind LockOption) {
 		ps, labels := NewPeers(t, 3), make(chan string, 1)
 		p := testPool(t, ps, WithKeyPrefix(""), WithObserver(Observer{Released: func(e Event) { labels <- e.Label }}))
