@@ -118,6 +118,8 @@
 //     (TestAnOverloadedResourceStillGetsWorkDone).
 //   - A leader is cut off: its context ends 5 s before the deadline
 //     (TestALeaderHasTimeToStopBeforeTheNextOneBegins).
+//   - A job's hold is as long as its period: each period runs once
+//     (TestAHoldAsLongAsThePeriodRunsEachPeriod).
 //   - A job with WithOnce crashes: no host repeats it (TestAJobRunsOnceHoweverItEnds).
 //   - A logger or observer panics: a warning
 //     (TestAPanicOfAnObserverOrLoggerIsToldOnceAndHarmsNobody).

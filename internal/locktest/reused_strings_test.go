@@ -3,6 +3,7 @@ package locktest
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 	"unsafe"
 
 	. "github.com/redlock/redlock"
