@@ -91,6 +91,7 @@ func TestAJobRunsOnceForEachPermit(t *testing.T) {
 }
 
 func TestLeadersReadersAndCallsWithMaxWaitOutwaitAHold(t *testing.T) {
+	skipIfShort(t)
 	hold := WithMinHold(time.Minute)
 	inBubbles(t, map[string]func(*Pool) error{
 		"Lead":        func(p *Pool) error { return p.Lead(bg, "a", nothing, hold) },
@@ -161,7 +162,7 @@ func TestADailyHoldRunsEachDayOnHostsThatExit(t *testing.T) {
 		call jobCall
 		days int
 	}{
-		"Do":      {doJob, 100},
+		"Do":      {doJob, 1000},
 		"TryLock": {limitedJobCalls["TryLock"], 30},
 		"no wait": {limitedJobCalls["no wait"], 30},
 	} {
@@ -206,6 +207,7 @@ func TestACallWaitsOnlyForAHoldThatIsEnding(t *testing.T) {
 }
 
 func TestARunningJobsShortTTLIsNoEndingHold(t *testing.T) {
+	skipIfShort(t)
 	for _, running := range []time.Duration{time.Second, 2 * period} {
 		forEachHold(t, fmt.Sprint("after ", running), func(t *testing.T, ps Peers, hold func(time.Duration) LockOption) {
 			defer mustLock(t, testPool(t, ps), hold(period), WithTTL(5*time.Second)).Unlock(bg)
