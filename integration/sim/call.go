@@ -41,6 +41,7 @@ type terms struct {
 	ttl, lease, maxHold, minHold, retry time.Duration
 	grace, maxWait                      time.Duration // a maxWait of noWait means WithMaxWait(0)
 	fair, nested, toCompletion          bool
+	graceless                           bool // WithGrace(0)
 	once                                bool // minHold is given as WithOnce, if that fits the call
 }
 
@@ -85,8 +86,11 @@ func (p plan) drawTerms(r *rand.Rand) terms {
 	if r.IntN(12) == 0 {
 		t.minHold, t.once = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
 	}
-	if r.IntN(6) == 0 {
-		t.grace = between(r, 1, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, leaderGrace))
+	switch r.IntN(12) {
+	case 0, 1:
+		t.grace = between(r, 1, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, longestGrace))
+	case 2:
+		t.graceless = true
 	}
 	if r.IntN(6) == 0 {
 		t.maxWait = pick(r, []time.Duration{noWait, between(r, 1, 4*p.Delay), between(r, 1, p.TTL)})
@@ -115,7 +119,7 @@ func (k call) options() (all []redlock.LockOption) {
 	add(t.maxHold > 0, redlock.WithMaxHold(t.maxHold))
 	add(t.minHold > 0, redlock.WithMinHold(t.minHold))
 	add(k.runsOnce(), redlock.WithOnce(t.minHold))
-	add(t.grace > 0, redlock.WithGrace(t.grace))
+	add(t.grace > 0 || t.graceless, redlock.WithGrace(t.grace))
 	add(t.maxWait != 0, redlock.WithMaxWait(max(0, t.maxWait)))
 	add(t.toCompletion, redlock.WithRunToCompletion())
 	add(t.retry > 0, redlock.WithRetry(t.retry, 5*t.retry))
@@ -126,7 +130,8 @@ func (k call) options() (all []redlock.LockOption) {
 }
 
 func (t terms) String() string {
-	return fmt.Sprintf("ttl %v lease %v max %v min %v once %v grace %v wait %v fair %v", t.ttl, t.lease, t.maxHold, t.minHold, t.once, t.grace, t.maxWait, t.fair)
+	return fmt.Sprintf("ttl %v lease %v max %v min %v once %v grace %v graceless %v wait %v fair %v",
+		t.ttl, t.lease, t.maxHold, t.minHold, t.once, t.grace, t.graceless, t.maxWait, t.fair)
 }
 
 // limited returns whether the lock ends by itself.
@@ -152,9 +157,9 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	// 1. What happens under the lock. Lead may do it several times.
 	var h *hold
 	k.works = k.works || k.method == byDo || k.method == byLead
-	under := func(l *redlock.Lock) {
+	under := func(work context.Context, l *redlock.Lock) {
 		answered(true)
-		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began}
+		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, caller: ctx, work: work}
 		if outerLost {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
 		}
@@ -167,9 +172,9 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		began = c.w.now()
 	}
 	fn := func(ctx context.Context) error {
-		under(redlock.FromContext(ctx))
+		under(ctx, redlock.FromContext(ctx))
 		check.completed(ctx, h)
-		return nil
+		return h.failure
 	}
 
 	// 2. The call.
@@ -195,7 +200,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		}
 		if h == nil { // also if the lock had ended before Do could begin
 			k.works = false
-			under(l)
+			under(nil, l)
 		}
 		err = errors.Join(result, l.Unlock(ctx))
 		if errors.Is(err, redlock.ErrNotReleased) && k.insists {

@@ -52,7 +52,7 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 	began, wasOpen := c.w.now(), !h.pool.isClosed()
 	k.gave(h)
 	k.mu.Lock()
-	h.keepUntil, h.handsOff = 0, true
+	h.keepUntil, h.handsOff, h.root.passedOn = 0, true, true
 	k.mu.Unlock()
 	var err error
 	o.text, err = h.Handoff(always, limit)

@@ -20,6 +20,11 @@ type hold struct {
 	extended moment        // Extend or ExtendFor was last called
 	resized  leaseRange    // of the outermost handle
 
+	// Only the goroutine of its call touches these.
+	caller  context.Context // of its call
+	work    context.Context // of its function; nil if none runs
+	failure error           // what its function returns
+
 	// Set by checker.took, then read-only.
 	root      *hold // the outermost handle of its lock: nested handles are one owner
 	resources []string
@@ -31,10 +36,12 @@ type hold struct {
 	deadline  time.Duration // the latest that the handle has shown, by its machine's clock
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	onceUntil time.Duration // the end of its WithOnce, by the same clock
+	lands     time.Duration // when its interrupted write lands, by the same clock; 0: it has none
 	ended     bool          // its caller is done with it, or its process is gone
 	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the
 	// handle.
 	handsOff  bool
+	passedOn  bool   // Handoff was called
 	abandoned bool   // its pool was closed under its work
 	late      bool   // its lateness was reported
 	over      bool   // a check has found that its time was up

@@ -9,9 +9,11 @@ import (
 )
 
 // owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An
-// owner is a valid handle, work that the library has started and whose deadline has not passed, or
-// a minimum hold. k.mu must be held.
-func (k *checker) owns(h *hold) time.Duration { return max(k.ownsWhileAlive(h), k.onceLeft(h)) }
+// owner is a valid handle, a minimum hold, or an interrupted write. So is work that the library has
+// started or Close has ended, until its deadline. k.mu must be held.
+func (k *checker) owns(h *hold) time.Duration {
+	return max(k.ownsWhileAlive(h), k.onceLeft(h), k.writeLeft(h))
+}
 
 // onceLeft returns the rest of a WithOnce. It lasts whatever becomes of the process, but is
 // measured by its clock. k.mu must be held.
@@ -32,8 +34,11 @@ func (k *checker) ownsWhileAlive(h *hold) time.Duration {
 		h.deadline = now - h.c.machine.lag() + left
 		return left
 	}
+	if h.pool.isClosed() && h.root.lease > 0 { // Close shortens a lease to a TTL
+		h.deadline = min(h.deadline, now-h.pool.closes.ago()+h.atLeast(cmp.Or(h.root.ttl, k.w.plan.TTL)))
+	}
 	switch {
-	case h.works && !h.ended:
+	case (h.works || h.pool.isClosed()) && !h.ended:
 		return h.deadline - now
 	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched:
 		// A minimum hold ends with a loss, which no handle shows.
@@ -54,7 +59,7 @@ func (k *checker) holdEnd(h *hold) time.Duration {
 			return 0
 		}
 	}
-	return h.c.machine.now() - (h.got - granted) + h.shortestHold()
+	return h.c.machine.now() - (h.got - granted) + h.atLeast(h.minHold)
 }
 
 // onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it
@@ -63,13 +68,13 @@ func (k *checker) onceEnd(h *hold) time.Duration {
 	if !h.runsOnce() {
 		return 0
 	}
-	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.shortestHold()
+	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.atLeast(h.minHold)
 }
 
-// shortestHold returns how long the minimum hold lasts at least. The nodes' clocks measure it, from
-// a reading of the client's clock that may lag by a tick.
-func (h *hold) shortestHold() time.Duration {
-	return h.minHold*99/100 - time.Millisecond - h.c.machine.ticks.Tick
+// atLeast returns how long keys last at least that are to stay for d. The nodes' clocks measure it,
+// from a reading of the client's clock that may lag by a tick.
+func (h *hold) atLeast(d time.Duration) time.Duration {
+	return d*99/100 - time.Millisecond - h.c.machine.ticks.Tick
 }
 
 // firstGrant returns when the first node granted a lock.
@@ -92,7 +97,11 @@ func (k *checker) overlaps(h *hold) {
 		}
 		for _, r := range h.resources {
 			if slices.Contains(other.resources, r) && k.owns(other) > 0 {
-				k.violate(ruleOwners, "%q: %v and %v", r, other, h)
+				rule := ruleOwners
+				if max(k.writeLeft(other), k.writeLeft(h)) > 0 {
+					rule = ruleWrite
+				}
+				k.violate(rule, "%q: %v and %v", r, other, h)
 				return
 			}
 		}

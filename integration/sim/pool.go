@@ -81,7 +81,7 @@ func (c *client) beginWith(guard redlock.Option) {
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
 			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)
 			p.sawClock.in(0)
-		}}))...)
+		}, Lost: func(e redlock.Event) { w.check.observedLoss(p, e) }}))...)
 	if err != nil {
 		panic(err)
 	}

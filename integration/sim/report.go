@@ -19,6 +19,7 @@ func (s *Stats) Report(took time.Duration, found []Violation) string {
 	line("acquisitions", s.Acquired)
 	line("calls that failed", s.Failed)
 	line("locks lost", s.Lost)
+	line("writes that landed late", s.LateWrites)
 	line("simulated time", s.Simulated.Round(time.Second))
 	line("real time", took.Round(time.Second))
 	line("faults", s.allFaults())

@@ -103,7 +103,7 @@ func resizedLease(s *stage) {
 func longerLeaseTooLate(s *stage) {
 	const trip = 100 * time.Millisecond
 	k := s.anyKind()
-	k.lease, k.grace = s.plan.TTL, between(s.r, time.Second, leaderGrace)
+	k.lease, k.grace = s.plan.TTL, between(s.r, time.Second, longestGrace)
 	s.hold(s.holder, k, func(h *hold) {
 		extendFor := func(d time.Duration) {
 			s.check.resizing(h, d)

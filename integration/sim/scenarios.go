@@ -10,7 +10,8 @@ import (
 )
 
 var scenarios = slices.Concat(ownerScenarios, restartScenarios, holdScenarios, turnScenarios, releaseScenarios, witnessScenarios,
-	sentinelScenarios, mistakeScenarios, bestEffortScenarios, rosterScenarios, delayScenarios, permitScenarios, everydayScenarios, outageScenarios)
+	sentinelScenarios, mistakeScenarios, bestEffortScenarios, rosterScenarios, delayScenarios, permitScenarios, everydayScenarios, outageScenarios,
+	writeScenarios)
 
 var ownerScenarios = []*scenario{
 	{"longer-list", calm, func(p *plan, r *rand.Rand) { p.Nodes, p.Unused = pick(r, []int{1, 1, 3}), pick(r, []int{2, 4}) }, longerList},

@@ -15,7 +15,8 @@ var variants = map[class]int{
 	"wrong-wall-clock": 48, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,
 	"long-lease-ends-early": 16, "min-hold": 20, "resized-lease": 48, "late-replicas": 8,
 	"replayed-nonce": 12, "abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
-	"forgotten-option": 8,
+	"forgotten-option": 8, "write-at-hang-up": 12, "write-times-out": 8, "write-at-close": 8, "write-at-max-hold": 8, "write-in-outage": 12,
+	"close-under-lock": 8,
 }
 
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {

@@ -11,16 +11,24 @@ import (
 
 // These checks are about the options that keep the wait and the work apart.
 
-// leaderGrace is the longest default grace of Lead.
-const leaderGrace = 5 * time.Second
+// longestGrace is the longest default grace.
+const longestGrace = 5 * time.Second
 
-// graceOf returns the grace of h's lock.
-func graceOf(h *hold) time.Duration {
-	t := h.root.terms
-	if t.grace > 0 || h.root.method != byLead || t.lease > 0 {
+// graceOfWork returns the grace that follows the end of the caller's ctx, and interrupted work.
+func (h *hold) graceOfWork() time.Duration {
+	if t := h.root.terms; t.grace > 0 || t.graceless {
 		return t.grace
 	}
-	return min(h.TTL()/3, cmp.Or(t.maxHold, h.TTL())/3, leaderGrace)
+	return min(h.TTL()/3, longestGrace)
+}
+
+// graceOf returns how long before the deadline the ctx of h's lock ends.
+func graceOf(h *hold) time.Duration {
+	t := h.root.terms
+	if t.grace > 0 || t.graceless || h.root.method != byLead || t.lease > 0 {
+		return t.grace
+	}
+	return min(h.TTL()/3, cmp.Or(t.maxHold, h.TTL())/3, longestGrace)
 }
 
 // warned checks that a holder's ctx ends within a tick after its grace is due. k.mu must be held.

@@ -50,7 +50,12 @@ func (c *client) contend(r *rand.Rand) {
 	}
 	ctx, cancel := context.WithTimeout(c.w.ctx, between(r, p.NodeTimeout/4, 2*p.TTL))
 	defer cancel()
-	_ = c.with(ctx, p.drawCall(r, names), func(h *hold) { c.useFully(r, h) })
+	_ = c.with(ctx, p.drawCall(r, names), func(h *hold) {
+		if r.IntN(8) == 0 { // the caller hangs up
+			defer time.AfterFunc(between(r, 0, pick(r, []time.Duration{p.Retry, p.TTL})), cancel).Stop()
+		}
+		c.useFully(r, h)
+	})
 }
 
 // uncontended tries a resource that nobody else wants. In some classes that must succeed.
@@ -64,7 +69,7 @@ func (c *client) uncontended(r *rand.Rand, own string) {
 	}
 }
 
-// useFully uses a lock, and sometimes nests another call in it or hands it off.
+// useFully uses a lock, and sometimes nests another call in it, hands it off or writes.
 func (c *client) useFully(r *rand.Rand, h *hold) {
 	if r.IntN(16) == 0 { // this handle may outlive the outer one
 		r := fork(r)
@@ -76,6 +81,8 @@ func (c *client) useFully(r *rand.Rand, h *hold) {
 	}
 	if c.w.plan.HandsOver && !h.reads && !h.root.runsOnce() && r.IntN(4) == 0 {
 		c.passOn(r, h)
+	} else {
+		c.conclude(r, h)
 	}
 }
 
@@ -90,7 +97,7 @@ func (c *client) nest(r *rand.Rand, outer *hold) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(outer.Context()), c.w.plan.TTL)
 	defer cancel()
-	_ = c.with(ctx, k, func(h *hold) { c.use(r, h) })
+	_ = c.with(ctx, k, func(h *hold) { c.use(r, h); c.conclude(r, h) })
 }
 
 // use holds a lock: mostly for a moment, sometimes past its TTL, sometimes until it ends. Work may
@@ -120,7 +127,7 @@ func (c *client) use(r *rand.Rand, h *hold) {
 		r := fork(r)
 		c.w.callers.Go(func() { c.resize(r, h, 1+r.IntN(3)) })
 	}
-	if !c.stay(h, d) && h.works {
+	if !c.stay(h, d) && (h.works || h.pool.isClosed()) {
 		sleep(c.w.ctx, between(r, 0, pick(r, []time.Duration{0, p.TTL / 4, 2 * p.TTL})))
 	}
 	c.machine.thaw()
