@@ -164,21 +164,18 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
 		}
 		if check.took(h) {
-			c.machine.thaw()
-			body(h)
-			c.machine.thaw()
+			c.perform(h, body)
 		}
 		check.gave(h)
 		began = c.w.now()
 	}
 	fn := func(ctx context.Context) error {
 		under(ctx, redlock.FromContext(ctx))
-		check.completed(ctx, h)
 		return h.failure
 	}
 
 	// 2. The call.
-	var err error
+	var err, ofWork error
 	switch k.method {
 	case byDo:
 		if len(k.names) == 1 {
@@ -186,23 +183,24 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		} else {
 			err = pool.MultiDo(ctx, k.names, fn, k.options()...)
 		}
+		ofWork = err
 	case byLead:
 		defer check.campaigns(k.names[0])()
 		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
+		ofWork = err
 	default:
 		var l *redlock.Lock
 		if l, err = k.acquire(ctx, pool.Pool); err != nil {
 			break
 		}
-		var result error
 		if k.works {
-			result = l.Do(fn)
+			ofWork = l.Do(fn)
 		}
 		if h == nil { // also if the lock had ended before Do could begin
 			k.works = false
 			under(nil, l)
 		}
-		err = errors.Join(result, l.Unlock(ctx))
+		err = errors.Join(ofWork, l.Unlock(ctx))
 		if errors.Is(err, redlock.ErrNotReleased) && k.insists {
 			_ = l.Unlock(ctx)
 		}
@@ -211,6 +209,8 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	// 3. Its result.
 	if h != nil {
 		check.result(h, err)
+		check.workResult(h, ofWork)
+		check.freed(claim, h, err)
 		return nil
 	}
 	answered(false)
@@ -222,6 +222,17 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		check.report(ruleNested, "%s asked for %v within %v: %v", c.name, k.names, k.outer, err)
 	}
 	return err
+}
+
+// perform runs body under a lock.
+func (c *client) perform(h *hold, body func(*hold)) {
+	if h.works {
+		defer c.w.check.relays(h)()
+		defer c.w.check.stopped(h)
+	}
+	c.machine.thaw()
+	body(h)
+	c.machine.thaw()
 }
 
 // acquire makes a call that returns a handle.

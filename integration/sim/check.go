@@ -58,6 +58,9 @@ const (
 	ruleLease    = "a lease does not end on time"
 	ruleGrace    = "no time to stop"
 	ruleCut      = "work is cut short"
+	ruleRelay    = "work does not learn of its caller's end"
+	ruleBlocks   = "a resource stays taken for too long"
+	ruleError    = "the work's error is wrong"
 	ruleMaxWait  = "WithMaxWait is not kept"
 )
 
@@ -67,7 +70,7 @@ type checker struct {
 
 	mu       sync.Mutex           // guards the fields below
 	held     []*hold              // in use, or owners still
-	minHolds []*hold              // all that had a minimum hold
+	staying  []*hold              // all that had a minimum hold, or interrupted work
 	tampered map[string]tampering // by token
 	calls    map[*waiting]bool    // that wait
 	claimed  map[*client][]*claim // all calls, until they have failed or unlocked
@@ -76,7 +79,8 @@ type checker struct {
 	last  map[string]*hold
 	wrote map[string]*hold // by resource: the latest owner that was no reader
 	reads map[string]bool  // the tokens of readers
-	// kepts says until when nodes may have tokens without a handle: handoffs and minimum holds.
+	// kepts says until when nodes may have tokens without a handle: handoffs, minimum holds and
+	// the graces of interrupted work.
 	kepts map[string]time.Duration
 	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
 	// differ.
@@ -122,7 +126,7 @@ func (k *checker) took(h *hold) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h.root, h.got, h.missed = h, k.w.now(), h.c.machine.missed.Load().Load()
-	h.fence, h.resources = h.Fence(), lockedBy(h)
+	h.fence, h.resources, h.firstTTL = h.Fence(), lockedBy(h), h.TTL()
 	if h.ended = h.c.gone(); h.ended {
 		return false
 	}
@@ -135,9 +139,8 @@ func (k *checker) took(h *hold) bool {
 		return true
 	}
 	if h.minHold > 0 {
-		k.minHolds = append(k.minHolds, h)
 		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
-		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
+		k.mayStay(h, h.got+h.minHold)
 	}
 	if h.reads {
 		k.reads[h.Token()] = true

@@ -21,9 +21,13 @@ func (k *checker) gave(h *hold) {
 		return
 	}
 	k.covered(h)
-	if h.works && h.pool.isClosed() { // Close leaves the keys of running work to expire
+	if p := k.w.plan; h.pool.isClosed() { // Close leaves the keys of a held lock to expire
+		stay := p.TTL
+		if !p.steady() { // a node may have missed the shortening of a lease
+			stay = max(stay, h.leaseLeft())
+		}
 		h.root.abandoned = true
-		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+max(k.w.plan.TTL, h.leaseLeft()))
+		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+stay)
 	}
 	h.owesLoss, h.ended = k.evidentLoss(h), true
 	k.w.logf("%s gives back %v fence %d", h.c.name, h.resources, h.fence)

@@ -29,6 +29,7 @@ type hold struct {
 	root      *hold // the outermost handle of its lock: nested handles are one owner
 	resources []string
 	got       time.Duration // when the call returned
+	firstTTL  time.Duration // ExtendFor may change the TTL
 	fence     uint64
 	missed    int64 // how much time the machine's clocks had missed by then
 
@@ -37,6 +38,7 @@ type hold struct {
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	onceUntil time.Duration // the end of its WithOnce, by the same clock
 	lands     time.Duration // when its interrupted write lands, by the same clock; 0: it has none
+	freeAt    time.Duration // the latest end of its minimum hold or grace; 0: it has neither
 	ended     bool          // its caller is done with it, or its process is gone
 	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the
 	// handle.
@@ -86,6 +88,16 @@ func (h *hold) isOpen() bool { return h.Context().Err() == nil || h.inGrace() }
 
 // inGrace returns whether the handle's ctx has ended, and the handle has not.
 func (h *hold) inGrace() bool { return h.Context().Err() != nil && h.ValidUntil().After(time.Now()) }
+
+// wasClosed returns whether Close has ended the handle, and not a loss before that.
+func (h *hold) wasClosed() bool {
+	select {
+	case <-h.Lost():
+		return false
+	default:
+		return h.pool.isClosed()
+	}
+}
 
 // isLost returns whether the pool has reported a loss, or the deadline has passed. It ends no lock
 // whose ctx is alive.

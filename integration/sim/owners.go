@@ -38,7 +38,7 @@ func (k *checker) ownsWhileAlive(h *hold) time.Duration {
 		h.deadline = min(h.deadline, now-h.pool.closes.ago()+h.atLeast(cmp.Or(h.root.ttl, k.w.plan.TTL)))
 	}
 	switch {
-	case (h.works || h.pool.isClosed()) && !h.ended:
+	case (h.works || h.wasClosed()) && !h.ended:
 		return h.deadline - now
 	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched:
 		// A minimum hold ends with a loss, which no handle shows.

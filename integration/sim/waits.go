@@ -125,13 +125,13 @@ func (k *checker) patient() {
 }
 
 // expiresUnannounced returns whether a resource's last owner, or one of its last readers, has left
-// a minimum hold behind, and ended its pool. Then no release wakes the waiting calls, and the hold
-// has shortened the expiry that their denials showed. k.mu must be held.
+// a minimum hold or a grace behind, and ended its pool. Then no release wakes the waiting calls,
+// and the hold has shortened the expiry that their denials showed. k.mu must be held.
 func (k *checker) expiresUnannounced(resource string) bool {
 	writer := k.wrote[resource]
-	return slices.ContainsFunc(k.minHolds, func(h *hold) bool {
+	return slices.ContainsFunc(k.staying, func(h *hold) bool {
 		isLast := h == k.last[resource] || h.reads && slices.Contains(h.resources, resource) && (writer == nil || writer.got <= h.got)
-		return isLast && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.got+h.minHold+k.w.plan.NodeTimeout
+		return isLast && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.freeAt+k.w.plan.NodeTimeout
 	})
 }
 

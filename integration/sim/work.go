@@ -19,7 +19,7 @@ func (h *hold) graceOfWork() time.Duration {
 	if t := h.root.terms; t.grace > 0 || t.graceless {
 		return t.grace
 	}
-	return min(h.TTL()/3, longestGrace)
+	return min(h.root.firstTTL/3, longestGrace)
 }
 
 // graceOf returns how long before the deadline the ctx of h's lock ends.
@@ -51,11 +51,47 @@ func (k *checker) notHasty(h *hold) {
 	}
 }
 
-// completed checks the ctx of work that has returned: with WithRunToCompletion, only a lock can
-// have ended it.
-func (k *checker) completed(work context.Context, h *hold) {
-	if cause := context.Cause(work); h.toCompletion && h.method == byDo && isCtxError(cause) {
-		k.report(ruleCut, "%v: %v", h, cause)
+// relays checks when the end of the caller's ctx reaches h's function: a grace later under Do, at
+// once under Lead, and otherwise never. Call returned when the function returns.
+func (k *checker) relays(h *hold) (returned func()) {
+	var hungUp, told moment
+	began := time.Now()
+	stopCaller := context.AfterFunc(h.caller, func() { hungUp.in(0) })
+	stopWork := context.AfterFunc(h.work, func() { told.in(0) })
+	return func() {
+		stopCaller()
+		stopWork()
+		delay, ran := h.graceOfWork(), time.Since(began)
+		switch {
+		case h.method == byLead:
+			delay = 0
+		case h.method != byDo || h.toCompletion:
+			delay = k.w.plan.Time
+		}
+		var waited time.Duration // from the caller's end to that of the function's ctx, or until now
+		if hungUp.ago() >= 0 {
+			waited = hungUp.ago() - max(0, told.ago())
+		}
+		// A ctx may have ended before the function began, and Shutdown ends that of Lead.
+		mayBeEarly := h.caller.Err() != nil && hungUp.ago().Abs() >= ran || h.method == byLead && h.pool.refuses.ago() >= 0
+		switch cause := context.Cause(h.work); {
+		case waited > delay:
+			k.report(ruleRelay, "%v, %v after its caller's end", h, waited)
+		case !isCtxError(cause) || mayBeEarly && delay < k.w.plan.Time:
+		case h.caller.Err() == nil || waited < delay:
+			k.report(ruleCut, "%v, %v after its caller's end: %v", h, waited, cause)
+		}
+	}
+}
+
+// workResult checks the error of Do or Lead: it has that of the function, and a loss does not look
+// like a shutdown.
+func (k *checker) workResult(h *hold, err error) {
+	switch isLost := errors.Is(err, redlock.ErrLost); {
+	case isLost && errors.Is(err, context.Canceled):
+		k.report(ruleError, "%v: the loss matches context.Canceled: %v", h, err)
+	case h.failure != nil && !errors.Is(err, h.failure) && !(isLost && h.failure == context.Canceled):
+		k.report(ruleError, "%v: its function returned %v, but the call %v", h, h.failure, err)
 	}
 }
 

@@ -63,7 +63,11 @@ func (c *client) uncontended(r *rand.Rand, own string) {
 	p, began := c.w.plan, c.w.now()
 	k := p.drawCall(r, []string{own})
 	k.method, k.minHold = byTry, 0 // the next call must find it free
-	err := c.with(always, k, func(h *hold) { c.use(r, h) })
+	var held *hold
+	err := c.with(always, k, func(h *hold) { held = h; c.use(r, h) })
+	if held != nil && k.maxHold > 0 && held.keepsGrace() && held.isLost() { // and not within a grace
+		sleep(c.w.ctx, held.graceOfWork()+p.NodeTimeout)
+	}
 	if err != nil && p.available() && began > max(c.w.warmUp(), c.w.recovered()) {
 		c.refused(own, began, err)
 	}
