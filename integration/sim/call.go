@@ -83,17 +83,20 @@ func (p plan) drawTerms(r *rand.Rand) terms {
 	case 1:
 		t.maxHold = between(r, p.TTL/2, 2*p.TTL)
 	}
-	if r.IntN(12) == 0 {
-		t.minHold, t.once = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
+	if r.IntN(12) == 0 && longest > shortestHold {
+		t.minHold, t.once = between(r, shortestHold, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
 	}
 	switch r.IntN(12) {
 	case 0, 1:
-		t.grace = between(r, 1, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, longestGrace))
+		t.grace = between(r, time.Millisecond, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, longestGrace))
 	case 2:
 		t.graceless = true
 	}
-	if r.IntN(6) == 0 {
+	switch {
+	case r.IntN(6) == 0:
 		t.maxWait = pick(r, []time.Duration{noWait, between(r, 1, 4*p.Delay), between(r, 1, p.TTL)})
+	case t.minHold > 0 && r.IntN(2) == 0: // or few jobs would get a lock that others want
+		t.maxWait = between(r, 1, 2*p.TTL)
 	}
 	t.toCompletion = r.IntN(3) == 0
 	if r.IntN(8) == 0 {
@@ -141,6 +144,7 @@ func (t terms) limited() bool { return t.lease > 0 || t.maxHold > 0 }
 // an error only if body did not run.
 func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	check, pool, began := c.w.check, c.pool.Load(), c.w.now()
+	called := c.machine.now()
 	k.fair = k.fair && !c.polls()
 	var outerLost bool
 	if k.outer != nil {
@@ -159,7 +163,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	k.works = k.works || k.method == byDo || k.method == byLead
 	under := func(work context.Context, l *redlock.Lock) {
 		answered(true)
-		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, caller: ctx, work: work}
+		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, called: called, caller: ctx, work: work}
 		if outerLost {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
 		}

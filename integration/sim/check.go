@@ -61,6 +61,7 @@ const (
 	ruleRelay    = "work does not learn of its caller's end"
 	ruleBlocks   = "a resource stays taken for too long"
 	ruleError    = "the work's error is wrong"
+	ruleJob      = "a job does not run once"
 	ruleMaxWait  = "WithMaxWait is not kept"
 )
 
@@ -140,7 +141,8 @@ func (k *checker) took(h *hold) bool {
 	}
 	if h.minHold > 0 {
 		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
-		k.mayStay(h, h.got+h.minHold)
+		_, rest := h.restOfHold(h.c.machine.now() - h.called)
+		k.mayStay(h, h.got+rest)
 	}
 	if h.reads {
 		k.reads[h.Token()] = true

@@ -17,6 +17,7 @@ type hold struct {
 	c        *client
 	pool     *pool
 	began    time.Duration // when the call began; of a nested handle, the outermost call
+	called   time.Duration // when its own call began, by its machine's clock
 	extended moment        // Extend or ExtendFor was last called
 	resized  leaseRange    // of the outermost handle
 

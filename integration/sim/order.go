@@ -45,7 +45,7 @@ func (k *checker) inOrder(w *waiting) {
 		return
 	}
 	for other := range k.calls {
-		if other.fair && other.excludes(w) && other.precedes(w) && !other.leaves() && !other.mayYield(k.w.now()) && k.hasPlace(other) {
+		if other.fair && !other.aside && other.excludes(w) && other.precedes(w) && !other.leaves() && !other.mayYield(k.w.now()) && k.hasPlace(other) {
 			k.violate(ruleOrder, "%v before %v", w, other)
 			return
 		}

@@ -59,7 +59,7 @@ func (k *checker) holdEnd(h *hold) time.Duration {
 			return 0
 		}
 	}
-	return h.c.machine.now() - (h.got - granted) + h.atLeast(h.minHold)
+	return h.earliestEnd(granted)
 }
 
 // onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it
@@ -68,7 +68,15 @@ func (k *checker) onceEnd(h *hold) time.Duration {
 	if !h.runsOnce() {
 		return 0
 	}
-	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.atLeast(h.minHold)
+	return h.earliestEnd(k.firstGrant(h))
+}
+
+// earliestEnd returns when the minimum hold of a new lock may end, by its machine's clock, if it
+// was granted at the given time.
+func (h *hold) earliestEnd(granted time.Duration) time.Duration {
+	at := h.c.machine.now() - (h.got - granted)
+	rest, _ := h.restOfHold(max(0, at-h.called))
+	return at + h.atLeast(rest)
 }
 
 // atLeast returns how long keys last at least that are to stay for d. The nodes' clocks measure it,

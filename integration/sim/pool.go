@@ -163,7 +163,9 @@ func (p *pool) end(grace time.Duration) {
 	w.logf("%s has closed its pool: %v", p.c.name, err)
 	p.closed.in(0)
 	isOwed := func(n redlock.NodeStats) bool { return n.UndoPending > 0 }
-	p.unconfirmed.Store(err != nil || slices.ContainsFunc(p.Stats().Nodes, isOwed))
+	if err != nil || slices.ContainsFunc(p.Stats().Nodes, isOwed) {
+		p.unconfirmed.Store(true)
+	}
 	if took := p.closes.ago(); w.plan.steady() && took > 2*w.plan.NodeTimeout {
 		w.check.report(ruleClose, "%s took %v to close", p.c.name, took)
 	}

@@ -11,7 +11,7 @@ import (
 
 var scenarios = slices.Concat(ownerScenarios, restartScenarios, holdScenarios, turnScenarios, releaseScenarios, witnessScenarios,
 	sentinelScenarios, mistakeScenarios, bestEffortScenarios, rosterScenarios, delayScenarios, permitScenarios, everydayScenarios, outageScenarios,
-	writeScenarios)
+	writeScenarios, jobScenarios)
 
 var ownerScenarios = []*scenario{
 	{"longer-list", calm, func(p *plan, r *rand.Rand) { p.Nodes, p.Unused = pick(r, []int{1, 1, 3}), pick(r, []int{2, 4}) }, longerList},

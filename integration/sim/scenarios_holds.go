@@ -19,7 +19,7 @@ func minHold(s *stage) {
 	k.once, k.maxHold = s.r.IntN(2) == 0, pick(s.r, []time.Duration{0, max(k.minHold/8, 2*s.plan.NodeTimeout)})
 	var got time.Duration
 	s.hold(s.holder, k, func(h *hold) {
-		got = h.got
+		got = h.freeAt - k.minHold
 		s.holder.stay(h, between(s.r, 0, pick(s.r, []time.Duration{0, k.minHold / 2})))
 		if k.runsOnce() && k.minHold > 2*s.plan.TTL && s.r.IntN(2) == 0 {
 			// A crash leaves the keys for a TTL at least.
@@ -35,7 +35,7 @@ func minHoldInRollout(s *stage) {
 	k := s.anyKind()
 	k.minHold = between(s.r, 8*s.plan.TTL, 10*s.plan.TTL)
 	var got time.Duration
-	s.hold(s.holder, k, func(h *hold) { got = h.got })
+	s.hold(s.holder, k, func(h *hold) { got = h.freeAt - k.minHold })
 	s.pass(time.Second, s.plan.TTL)
 	s.nemesis.rollUnpaced()
 	s.pass(downtime, s.plan.TTL)

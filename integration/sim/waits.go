@@ -20,6 +20,7 @@ type waiting struct {
 	reads     bool
 	began     time.Duration
 	limit     time.Duration // of the wait; 0: none
+	aside     bool          // a job with so short a wait tries first, and may pause outside the queue
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 	// detours is the most calls for several resources that have competed with it since the time in
 	// free.
@@ -41,6 +42,7 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 	c.calls.Add(1)
 	w := &waiting{ctx: ctx, c: c, resources: slices.Compact(slices.Sorted(slices.Values(what.names))), fair: what.fair, reads: what.reads,
 		began: k.w.now(), limit: what.waitLimit()}
+	w.aside = w.limit > 0 && w.limit <= what.endingTime()
 	if w.fair && k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
@@ -48,14 +50,14 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 		w.backoff = k.searchTime()
 	}
 	shares := what.outer != nil && what.outer.valid(time.Now())
-	if what.method != byTry && what.method != byAdopt && w.limit != noWait && !shares && !c.isStranger() {
+	if what.waitsForHolder() && !shares && !c.isStranger() {
 		k.calls[w] = true
 	}
 	var once sync.Once
 	return func(got bool) {
-		once.Do(func() { c.calls.Add(-1); c.pool.Load().answered.in(0) })
 		k.mu.Lock()
 		defer k.mu.Unlock()
+		once.Do(func() { c.calls.Add(-1); c.pool.Load().answered.in(0); k.brief(what, w) })
 		waited := k.calls[w]
 		if delete(k.calls, w); waited && got {
 			k.inOrder(w)
@@ -113,7 +115,7 @@ func (k *checker) patient() {
 			limit += 3 * k.w.plan.pollPause() // it may split the vote twice
 		}
 		switch {
-		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit:
+		case blocked[w] || w.aside || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit:
 			// Once its limit is over, the call asks as TryLock does.
 			w.free = 0
 		case w.free == 0:

@@ -51,7 +51,7 @@ func (c *client) contend(r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(c.w.ctx, between(r, p.NodeTimeout/4, 2*p.TTL))
 	defer cancel()
 	_ = c.with(ctx, p.drawCall(r, names), func(h *hold) {
-		if r.IntN(8) == 0 { // the caller hangs up
+		if r.IntN(4) == 0 { // the caller hangs up
 			defer time.AfterFunc(between(r, 0, pick(r, []time.Duration{p.Retry, p.TTL})), cancel).Stop()
 		}
 		c.useFully(r, h)

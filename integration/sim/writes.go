@@ -23,7 +23,7 @@ func (c *client) conclude(r *rand.Rand, h *hold) {
 	}
 	p := c.w.plan
 	takes, lag := between(r, 0, pick(r, []time.Duration{2 * p.Retry, p.TTL / 2, 2 * p.TTL})), r.Float64()
-	switch r.IntN(16) {
+	switch r.IntN(12) {
 	case 0, 1:
 		c.write(h.work, h, takes, lag)
 	case 2:
