@@ -6,6 +6,8 @@ const (
 	simScenario  = "TestEveryScenarioBreaksNoPromise/"
 	simEarlyVote = "a vote before the wait is over"
 	simFalse     = "a refusal is false"
+	simLateWrite = "a write lands after the next owner has begun"
+	simBlocks    = "a resource stays taken for too long"
 	simUnvouched = "a majority does not vouch"
 )
 
@@ -35,6 +37,23 @@ var simulatorMutants = []mutant{
 	simulated("once: the job begins before its hold is stored", "min-hold", "keys end before their owner"),
 	simulated("grace: the watchdog does not wake for it", "long-work", "no time to stop"),
 	simulated("work: the caller's ctx cuts work that runs to completion", "long-work", "work is cut short"),
+	simulated("grace: the caller's end reaches the work at once", "short-work-at-hang-up", "work is cut short"),
+	{"grace: the caller's end reaches the work too late",
+		one("grace.go", "time.After(grace)", "time.After(2 * grace)"),
+		check{"integration/sim", simScenario + "write-at-hang-up", "work does not learn of its caller's end"}},
+	simulated("interrupted: the lock is released at once", "write-times-out", simLateWrite),
+	simulated("interrupted: WithMaxHold releases at once", "write-at-max-hold", simLateWrite),
+	{"interrupted: the lock stays for a TTL",
+		one("internal/lease/interrupted.go", "a.keepForWrite(a.env.Clock.Now(), a.WriteGrace)", "a.keepForWrite(a.env.Clock.Now(), a.proof.TTL)"),
+		check{"integration/sim", simScenario + "write-times-out", simBlocks}},
+	{"interrupted: finished work keeps its lock, too",
+		one("internal/lease/interrupted.go", "interrupted && !h.left", "!h.left"),
+		check{"integration/sim", simScenario + "short-work-at-hang-up", simBlocks}},
+	{"Close releases a lock from Lock",
+		one("internal/lease/acquisition.go", "a.proof.remaining(now) > 0 || h.running", "h.running"),
+		check{"integration/sim", simScenario + "close-under-lock", "keys end before their owner"}},
+	simulated("Close leaves a whole lease", "close-under-lock", "left behind"),
+	simulated("a loss looks like a shutdown", "write-at-max-hold", "the work's error is wrong"),
 	simulated("work: a call gives up without an attempt", "short-wait", "WithMaxWait is not kept"),
 	simulated("abandoned: our own key is a holder", "late-acquire", simFalse),
 	simulated("abandoned: the keys of several attempts are a holder", "split-leftovers", "nobody reports a failure"),

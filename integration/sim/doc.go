@@ -45,6 +45,16 @@
 // flushed, cut off and taken over, and migrations are finished or abandoned, within the assumptions
 // of docs/safety.md. After the last fault, a new process must get a lock.
 //
+// # Interrupted work
+//
+// A function under Do, Lead or Lock.Do may end with a write (writes.go). If the write's ctx ends
+// first, the function returns that ctx's error, and the write lands up to a grace later. Until then
+// the work counts as an owner, whatever becomes of its process or the nodes. So does work under
+// Lock that Close has told to stop, until it returns or its deadline passes.
+//
+// Where every request is answered, a lock's keys must be gone when its call returns, or end with
+// its minimum hold, or one grace after interrupted work (freed.go).
+//
 // # Refusals and recovery
 //
 // Two checks in every schedule look for outages, not for a second owner.
@@ -66,6 +76,10 @@
 // operator deleted. They also allow keys that were left by replayed requests, releases that a wrong
 // name led elsewhere, failovers, old snapshots, killed processes or a Close that reported them. The
 // bounds on waits begin later if a new cluster's first slot fails before a second one votes.
+//
+// A write is not protected under a read lock, a permit or WithGrace(0), past a lease, after a
+// handoff, or after any loss but the end of WithMaxHold. Where renewals may fail, or the pool is
+// closed, it lands by the lock's deadline.
 //
 // A client whose clock ticks owns a lock for as long as its handle says so, and the keys must last
 // even if its clock lags by a whole tick at the deadline. It may report a loss until then. Its

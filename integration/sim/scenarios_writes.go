@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// In these scenarios work is interrupted while a rival waits for its resource.
+// In these scenarios work is told to stop while a rival waits for its resource.
 var writeScenarios = []*scenario{
+	{"short-work-at-hang-up", calm, anySize, shortWorkAtHangUp},
 	{"write-at-hang-up", calm, anySize, writeAtHangUp},
 	{"write-times-out", calm, anySize, writeTimesOut},
 	{"write-at-close", operator, anySize, writeAtClose},
@@ -54,6 +55,17 @@ func (s *stage) beforeRival(ctx context.Context, k call, body func(*hold) time.D
 
 // hangingWrite sends a write that only the end of ctx ends. It lands as late as may be.
 func (s *stage) hangingWrite(ctx context.Context, h *hold) { h.c.write(ctx, h, s.plan.Time, 1) }
+
+// shortWorkAtHangUp finishes its write within the grace, and blocks the resource for no extra time.
+func shortWorkAtHangUp(s *stage) {
+	ctx, hangUp := context.WithCancel(s.ctx)
+	defer hangUp()
+	s.beforeRival(ctx, call{method: byDo, names: shared[:1+s.r.IntN(2)]}, func(h *hold) time.Duration {
+		hangUp()
+		s.holder.write(h.work, h, between(s.r, 0, h.graceOfWork()), 1)
+		return 0
+	})
+}
 
 // writeAtHangUp ends the caller's ctx, by a cancellation or a deadline. The write has the
 // function's ctx, or goes on using the caller's.
