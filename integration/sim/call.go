@@ -41,6 +41,7 @@ type terms struct {
 	ttl, lease, maxHold, minHold, retry time.Duration
 	grace, maxWait                      time.Duration // a maxWait of noWait means WithMaxWait(0)
 	fair, nested, toCompletion          bool
+	graceless                           bool // WithGrace(0)
 	once                                bool // minHold is given as WithOnce, if that fits the call
 }
 
@@ -82,14 +83,20 @@ func (p plan) drawTerms(r *rand.Rand) terms {
 	case 1:
 		t.maxHold = between(r, p.TTL/2, 2*p.TTL)
 	}
-	if r.IntN(12) == 0 {
-		t.minHold, t.once = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
+	if r.IntN(12) == 0 && longest > shortestHold {
+		t.minHold, t.once = between(r, shortestHold, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
 	}
-	if r.IntN(6) == 0 {
-		t.grace = between(r, 1, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, leaderGrace))
+	switch r.IntN(12) {
+	case 0, 1:
+		t.grace = between(r, time.Millisecond, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, longestGrace))
+	case 2:
+		t.graceless = true
 	}
-	if r.IntN(6) == 0 {
+	switch {
+	case r.IntN(6) == 0:
 		t.maxWait = pick(r, []time.Duration{noWait, between(r, 1, 4*p.Delay), between(r, 1, p.TTL)})
+	case t.minHold > 0 && r.IntN(2) == 0: // or few jobs would get a lock that others want
+		t.maxWait = between(r, 1, 2*p.TTL)
 	}
 	t.toCompletion = r.IntN(3) == 0
 	if r.IntN(8) == 0 {
@@ -115,7 +122,7 @@ func (k call) options() (all []redlock.LockOption) {
 	add(t.maxHold > 0, redlock.WithMaxHold(t.maxHold))
 	add(t.minHold > 0, redlock.WithMinHold(t.minHold))
 	add(k.runsOnce(), redlock.WithOnce(t.minHold))
-	add(t.grace > 0, redlock.WithGrace(t.grace))
+	add(t.grace > 0 || t.graceless, redlock.WithGrace(t.grace))
 	add(t.maxWait != 0, redlock.WithMaxWait(max(0, t.maxWait)))
 	add(t.toCompletion, redlock.WithRunToCompletion())
 	add(t.retry > 0, redlock.WithRetry(t.retry, 5*t.retry))
@@ -126,7 +133,8 @@ func (k call) options() (all []redlock.LockOption) {
 }
 
 func (t terms) String() string {
-	return fmt.Sprintf("ttl %v lease %v max %v min %v once %v grace %v wait %v fair %v", t.ttl, t.lease, t.maxHold, t.minHold, t.once, t.grace, t.maxWait, t.fair)
+	return fmt.Sprintf("ttl %v lease %v max %v min %v once %v grace %v graceless %v wait %v fair %v",
+		t.ttl, t.lease, t.maxHold, t.minHold, t.once, t.grace, t.graceless, t.maxWait, t.fair)
 }
 
 // limited returns whether the lock ends by itself.
@@ -136,6 +144,7 @@ func (t terms) limited() bool { return t.lease > 0 || t.maxHold > 0 }
 // an error only if body did not run.
 func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	check, pool, began := c.w.check, c.pool.Load(), c.w.now()
+	called := c.machine.now()
 	k.fair = k.fair && !c.polls()
 	var outerLost bool
 	if k.outer != nil {
@@ -152,28 +161,25 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	// 1. What happens under the lock. Lead may do it several times.
 	var h *hold
 	k.works = k.works || k.method == byDo || k.method == byLead
-	under := func(l *redlock.Lock) {
+	under := func(work context.Context, l *redlock.Lock) {
 		answered(true)
-		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began}
+		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, called: called, caller: ctx, work: work}
 		if outerLost {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
 		}
 		if check.took(h) {
-			c.machine.thaw()
-			body(h)
-			c.machine.thaw()
+			c.perform(h, body)
 		}
 		check.gave(h)
 		began = c.w.now()
 	}
 	fn := func(ctx context.Context) error {
-		under(redlock.FromContext(ctx))
-		check.completed(ctx, h)
-		return nil
+		under(ctx, redlock.FromContext(ctx))
+		return h.failure
 	}
 
 	// 2. The call.
-	var err error
+	var err, ofWork error
 	switch k.method {
 	case byDo:
 		if len(k.names) == 1 {
@@ -181,23 +187,24 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		} else {
 			err = pool.MultiDo(ctx, k.names, fn, k.options()...)
 		}
+		ofWork = err
 	case byLead:
 		defer check.campaigns(k.names[0])()
 		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
+		ofWork = err
 	default:
 		var l *redlock.Lock
 		if l, err = k.acquire(ctx, pool.Pool); err != nil {
 			break
 		}
-		var result error
 		if k.works {
-			result = l.Do(fn)
+			ofWork = l.Do(fn)
 		}
 		if h == nil { // also if the lock had ended before Do could begin
 			k.works = false
-			under(l)
+			under(nil, l)
 		}
-		err = errors.Join(result, l.Unlock(ctx))
+		err = errors.Join(ofWork, l.Unlock(ctx))
 		if errors.Is(err, redlock.ErrNotReleased) && k.insists {
 			_ = l.Unlock(ctx)
 		}
@@ -206,6 +213,8 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	// 3. Its result.
 	if h != nil {
 		check.result(h, err)
+		check.workResult(h, ofWork)
+		check.freed(claim, h, err)
 		return nil
 	}
 	answered(false)
@@ -217,6 +226,17 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		check.report(ruleNested, "%s asked for %v within %v: %v", c.name, k.names, k.outer, err)
 	}
 	return err
+}
+
+// perform runs body under a lock.
+func (c *client) perform(h *hold, body func(*hold)) {
+	if h.works {
+		defer c.w.check.relays(h)()
+		defer c.w.check.stopped(h)
+	}
+	c.machine.thaw()
+	body(h)
+	c.machine.thaw()
 }
 
 // acquire makes a call that returns a handle.

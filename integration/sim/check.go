@@ -23,6 +23,7 @@ func (v Violation) String() string {
 // The rules.
 const (
 	ruleOwners   = "two owners"
+	ruleWrite    = "a write lands after the next owner has begun"
 	rulePermits  = "more holders than permits"
 	ruleFence    = "fence does not rise"
 	ruleHanded   = "handed out, but not valid"
@@ -57,6 +58,10 @@ const (
 	ruleLease    = "a lease does not end on time"
 	ruleGrace    = "no time to stop"
 	ruleCut      = "work is cut short"
+	ruleRelay    = "work does not learn of its caller's end"
+	ruleBlocks   = "a resource stays taken for too long"
+	ruleError    = "the work's error is wrong"
+	ruleJob      = "a job does not run once"
 	ruleMaxWait  = "WithMaxWait is not kept"
 )
 
@@ -66,7 +71,7 @@ type checker struct {
 
 	mu       sync.Mutex           // guards the fields below
 	held     []*hold              // in use, or owners still
-	minHolds []*hold              // all that had a minimum hold
+	staying  []*hold              // all that had a minimum hold, or interrupted work
 	tampered map[string]tampering // by token
 	calls    map[*waiting]bool    // that wait
 	claimed  map[*client][]*claim // all calls, until they have failed or unlocked
@@ -75,7 +80,8 @@ type checker struct {
 	last  map[string]*hold
 	wrote map[string]*hold // by resource: the latest owner that was no reader
 	reads map[string]bool  // the tokens of readers
-	// kepts says until when nodes may have tokens without a handle: handoffs and minimum holds.
+	// kepts says until when nodes may have tokens without a handle: handoffs, minimum holds and
+	// the graces of interrupted work.
 	kepts map[string]time.Duration
 	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
 	// differ.
@@ -121,7 +127,7 @@ func (k *checker) took(h *hold) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h.root, h.got, h.missed = h, k.w.now(), h.c.machine.missed.Load().Load()
-	h.fence, h.resources = h.Fence(), lockedBy(h)
+	h.fence, h.resources, h.firstTTL = h.Fence(), lockedBy(h), h.TTL()
 	if h.ended = h.c.gone(); h.ended {
 		return false
 	}
@@ -134,9 +140,9 @@ func (k *checker) took(h *hold) bool {
 		return true
 	}
 	if h.minHold > 0 {
-		k.minHolds = append(k.minHolds, h)
 		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
-		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
+		_, rest := h.restOfHold(h.c.machine.now() - h.called)
+		k.mayStay(h, h.got+rest)
 	}
 	if h.reads {
 		k.reads[h.Token()] = true

@@ -81,7 +81,7 @@ func (c *client) beginWith(guard redlock.Option) {
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
 			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)
 			p.sawClock.in(0)
-		}}))...)
+		}, Lost: func(e redlock.Event) { w.check.observedLoss(p, e) }}))...)
 	if err != nil {
 		panic(err)
 	}
@@ -163,7 +163,9 @@ func (p *pool) end(grace time.Duration) {
 	w.logf("%s has closed its pool: %v", p.c.name, err)
 	p.closed.in(0)
 	isOwed := func(n redlock.NodeStats) bool { return n.UndoPending > 0 }
-	p.unconfirmed.Store(err != nil || slices.ContainsFunc(p.Stats().Nodes, isOwed))
+	if err != nil || slices.ContainsFunc(p.Stats().Nodes, isOwed) {
+		p.unconfirmed.Store(true)
+	}
 	if took := p.closes.ago(); w.plan.steady() && took > 2*w.plan.NodeTimeout {
 		w.check.report(ruleClose, "%s took %v to close", p.c.name, took)
 	}
