@@ -49,13 +49,16 @@ func multiDo(ctx context.Context, o *owner, fn function) error {
 	return o.pool.MultiDo(ctx, []string{o.Payer, o.Payee}, fn, o.event.options...)
 }
 
-// lead resigns after one term, because Lead would campaign again after a loss.
+// lead resigns after a loss, because Lead would campaign again.
 func lead(ctx context.Context, o *owner, fn function) error {
 	ctx, resign := context.WithCancel(ctx)
 	defer resign()
 	return o.pool.Lead(ctx, o.Payee, func(ctx context.Context) error {
-		defer resign()
-		return fn(ctx)
+		err := fn(ctx)
+		if errors.Is(context.Cause(ctx), redlock.ErrLost) {
+			resign()
+		}
+		return err
 	}, o.event.options...)
 }
 

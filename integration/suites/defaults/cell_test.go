@@ -84,6 +84,7 @@ type cell struct {
 	t *testing.T
 	row
 	call     call
+	want     want
 	accounts accounts
 	bank     *bank // of the second owner and of the audit
 	obstacle obstacle
@@ -101,24 +102,28 @@ type turn struct {
 var settingUp = make(chan struct{}, 8)
 
 func newCell(t *testing.T, db database, s script) *cell {
-	settingUp <- struct{}{}
-	defer func() { <-settingUp }()
+	c := &cell{t: t, row: table[s.Row], call: calls[s.Call]}
+	c.want = c.wants[c.call.kind]
+	if c.want.free < ttl { // the few longest cells begin at once
+		settingUp <- struct{}{}
+		defer func() { <-settingUp }()
+	}
 	s.Database = db.direct(t)
-	c := &cell{t: t, row: table[s.Row], call: calls[s.Call], bank: s.Database.mustOpen(t)}
+	c.bank = s.Database.mustOpen(t)
 	c.accounts = c.bank.newAccounts(t)
 	s.accounts = c.accounts
 
-	c.obstacle = obstacle{reached: func() bool { return c.first.inPlace.Load() }, remove: func() {}}
+	c.obstacle = obstacle{reached: func() bool { return true }, remove: func() {}}
 	if c.work.holdUp != "" {
-		s.Database, c.obstacle = db.holdUp(t, s.Database, c.work.holdUp)
+		s.Database, c.obstacle = db.holdUp(t, s.Database, c.row)
 	}
-	if c.event.cause == nil {
+	if c.event.needsProcess() {
 		c.first = startProcess(t, s)
 	} else {
 		c.first = startOwner(t, s)
 	}
 	t.Cleanup(c.obstacle.remove)
-	rig.Until(t, "the first owner is in place", func() bool { return len(c.first.outcome) > 0 || c.obstacle.reached() })
+	rig.Until(t, "the first owner is in place", func() bool { return len(c.first.outcome) > 0 || c.first.inPlace.Load() && c.obstacle.reached() })
 	if len(c.first.outcome) > 0 {
 		out := <-c.first.outcome
 		if out.Result == timedOut || out.Result == lost {
@@ -153,7 +158,7 @@ func (c *cell) startSecond(pool *redlock.Pool) {
 }
 
 func (c *cell) play() {
-	t, want := c.t, c.wants[c.call.kind]
+	t, want := c.t, c.want
 
 	// 1. The event, and what follows from it.
 	c.first.cause()
@@ -181,10 +186,10 @@ func (c *cell) play() {
 	}
 	paid := c.bank.audit(t, c.accounts) - secondAmount
 	assert.Contains(t, []int64{0, firstAmount}, paid, "what the first owner has paid")
-	if first.Result == ok || first.Claimed {
+	if first.Result == ok || first.Committed {
 		assert.EqualValues(t, firstAmount, paid, "the result is nil, but the transfer is not booked")
 	}
-	if first.Denied {
+	if first.RolledBack {
 		assert.Zero(t, paid, "fencesql says that it has not committed")
 	}
 	assert.Equal(t, want.result, first.Result, "what the error matches")

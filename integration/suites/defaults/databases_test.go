@@ -27,8 +27,8 @@ var sqlServers = databases.Set{NoSync: true}
 type database interface {
 	// direct returns an address with the tables.
 	direct(t *testing.T) address
-	// holdUp holds a statement up, for those who use the address that it returns.
-	holdUp(t *testing.T, direct address, statement string) (address, obstacle)
+	// holdUp holds the row's statement up, for those who use the address that it returns.
+	holdUp(t *testing.T, direct address, r row) (address, obstacle)
 }
 
 // An obstacle holds up one statement.
@@ -62,10 +62,10 @@ func newServer(t *testing.T, d databases.Database, dialect fencesql.Dialect) ser
 func (s server) direct(*testing.T) address { return address{string(s.Driver), s.DSN(), s.dialect} }
 
 // holdUp stops the statement in a relay. It arrives even if its client has hung up by then.
-func (s server) holdUp(t *testing.T, _ address, statement string) (address, obstacle) {
+func (s server) holdUp(t *testing.T, _ address, r row) (address, obstacle) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	g, dial := &gate{statement: []byte(statement), open: make(chan struct{})}, relay.To(func() string { return s.Addr })
+	g, dial := &gate{statement: []byte(r.work.holdUp), open: make(chan struct{})}, relay.To(func() string { return s.Addr })
 	t.Cleanup(relay.Serve(l, func() (net.Conn, error) {
 		conn, err := dial()
 		return gatedConn{conn, g}, err
@@ -105,8 +105,9 @@ func (files) direct(t *testing.T) address {
 	return a
 }
 
-// holdUp can only hold up a COMMIT, which waits for a reader. Meanwhile it keeps new readers out.
-func (files) holdUp(t *testing.T, direct address, _ string) (address, obstacle) {
+// holdUp can only hold up a COMMIT, which waits for a reader. A waiting COMMIT shows in that it
+// keeps new readers out, but only if it is this process's: here they share the reader's file lock.
+func (files) holdUp(t *testing.T, direct address, r row) (address, obstacle) {
 	count := func(row *sql.Row) error { return row.Scan(new(int)) }
 	const query = "SELECT count(*) FROM accounts"
 	db := direct.mustOpen(t).db
@@ -120,6 +121,9 @@ func (files) holdUp(t *testing.T, direct address, _ string) (address, obstacle) 
 	require.NoError(t, err)
 	return direct, obstacle{
 		reached: func() bool {
+			if r.event.needsProcess() {
+				return true
+			}
 			var refusal *sqlite.Error
 			return errors.As(count(newcomer.QueryRowContext(t.Context(), query)), &refusal) && refusal.Code() == sqlite3.SQLITE_BUSY
 		},

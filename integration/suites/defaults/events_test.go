@@ -23,6 +23,8 @@ type event struct {
 	options      []redlock.LockOption
 }
 
+func (e event) needsProcess() bool { return e.cause == nil }
+
 var (
 	nothing      = event{name: "no event", cause: func(*owner) {}}
 	hangUp       = event{name: "hang-up", cause: func(o *owner) { o.hangUp() }}

@@ -65,8 +65,8 @@ func (o *owner) handle() (out outcome) {
 	err := o.call.lock(o.request, o, func(ctx context.Context) error {
 		err := o.function(ctx)
 		out.WorkEnded = time.Now()
-		out.Denied = o.call.kind == fenced && err != nil && !errors.Is(err, fencesql.ErrCommitUnknown)
-		out.Claimed = err == nil
+		out.RolledBack = o.call.kind == fenced && err != nil && !errors.Is(err, fencesql.ErrCommitUnknown)
+		out.Committed = err == nil
 		return err
 	})
 	out.Returned, out.Result, out.Error = time.Now(), resultOf(err), fmt.Sprint(err)
@@ -98,10 +98,10 @@ func (o *owner) function(ctx context.Context) error {
 
 // outcome is what the first owner has seen.
 type outcome struct {
-	Result              result
-	Error               string
-	Claimed, Denied     bool // the transaction has said that it is committed, or that it is not
-	WorkEnded, Returned time.Time
+	Result                result
+	Error                 string
+	Committed, RolledBack bool // what the transaction has said; neither if it does not know
+	WorkEnded, Returned   time.Time
 }
 
 // A result names all that an error matches, of what callers test for.
@@ -112,6 +112,7 @@ const (
 	canceled result = "[Canceled]"
 	timedOut result = "[DeadlineExceeded]"
 	lost     result = "[ErrLost]"
+	failed   result = "[]"
 )
 
 func resultOf(err error) result {

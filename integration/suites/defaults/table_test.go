@@ -34,7 +34,7 @@ var table = []row{
 	{slowCommit, ownTimeout, wants{plain: {timedOut, grace}, leader: {timedOut, grace}, fenced: {ok, late}}},
 	{slowCommit, hangUpInside, wants{plain: {canceled, grace}, leader: {canceled, grace}, fenced: {ok, late}}},
 	{slowCommit, closePool, wants{plain: {canceled, grace}, leader: {canceled, grace}, fenced: {ok, ttl}}},
-	{slowCommit, closePool, wants{manual: {ok, ttl}}},
+	{slowCommit, closePool, wants{manual: {failed, ttl}}}, // Unlock has no connection any more
 	{slowCommit, hastyShutdown, wants{plain: {canceled, grace}, leader: {canceled, grace}, fenced: {ok, ttl}}},
 	{slowCommit, shutdown, wants{plain: {ok, late}, leader: {canceled, grace}, fenced: {ok, late}, inner: {ok, late}}},
 	{slowCommit, maxHold, wants{plain: {lost, grace}, leader: {lost, grace}, fenced: {lost, late}}},

@@ -7,7 +7,7 @@ import (
 )
 
 // A work is what the first owner does under its lock. The event comes once the work has called
-// o.inPlace, or once its statement is held up.
+// o.inPlace, and its statement is held up.
 type work struct {
 	name  string
 	inTx  func(ctx context.Context, tx session, o *owner) error
@@ -20,11 +20,11 @@ type work struct {
 const never time.Duration = -1
 
 var (
-	slowCommit   = work{name: "slow commit", inTx: pay, holdUp: commit, lands: late}
-	slowerCommit = work{name: "commit that outlasts the grace", inTx: pay, holdUp: commit, lands: grace + late}
+	slowCommit   = work{name: "slow commit", inTx: payAndTell, holdUp: commit, lands: late}
+	slowerCommit = work{name: "commit that outlasts the grace", inTx: payAndTell, holdUp: commit, lands: grace + late}
 
 	hungQuery = work{name: "hung query", holdUp: "SELECT 'hung'", lands: never, inTx: func(ctx context.Context, tx session, o *owner) error {
-		if err := pay(ctx, tx, o); err != nil {
+		if err := payAndTell(ctx, tx, o); err != nil {
 			return err
 		}
 		return tx.exec(ctx, "SELECT 'hung'")
@@ -55,6 +55,14 @@ var (
 
 func pay(ctx context.Context, tx session, o *owner) error {
 	return tx.transfer(ctx, o.accounts, firstAmount)
+}
+
+func payAndTell(ctx context.Context, tx session, o *owner) error {
+	err := pay(ctx, tx, o)
+	if err == nil {
+		o.inPlace()
+	}
+	return err
 }
 
 // debitAndWait is a transfer that is still between debit and credit when its ctx ends.
