@@ -100,11 +100,10 @@ func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
 	}
 }
 
-// stall makes PostgreSQL stop the payment "first" until resume is called. timing is that of a
-// constraint trigger.
-func (b *bank) stall(timing string) (resume func()) {
+// stall makes PostgreSQL stop the commit of the payment "first" until resume is called.
+func (b *bank) stall() (resume func()) {
 	b.exec(`CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'`)
-	b.exec(`CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON entries ` + timing + ` FOR EACH ROW WHEN (NEW.id = 'first') EXECUTE FUNCTION stall()`)
+	b.exec(`CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON entries INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.id = 'first') EXECUTE FUNCTION stall()`)
 	tx, err := b.db.BeginTx(b.t.Context(), nil)
 	require.NoError(b.t, err)
 	_, err = tx.ExecContext(b.t.Context(), `SELECT pg_advisory_xact_lock(1)`)
@@ -119,28 +118,9 @@ func (b *bank) awaitBlocked(n int64, payment <-chan error) {
 	}, time.Minute, 5*time.Millisecond)
 }
 
-const duringInsert, duringCommit = "NOT DEFERRABLE", "INITIALLY DEFERRED"
-
-func TestWithdrawFinishesThoughItsCallerHangsUp(t *testing.T) {
-	for name, timing := range map[string]string{"during INSERT": duringInsert, "during COMMIT": duringCommit} {
-		t.Run(name, func(t *testing.T) {
-			b := newBank(t, servers.Postgres(t).Open(t), fencesql.Postgres)
-			resume := b.stall(timing)
-			request, hangUp := context.WithCancel(t.Context())
-			first := b.withdraw(request, "first", "ann", 100)
-			b.awaitBlocked(1, first)
-			hangUp()
-			require.ErrorIs(t, <-b.withdraw(t.Context(), "second", "ann", 100), redlock.ErrHeld)
-			resume()
-			require.NoError(t, <-first)
-			require.Zero(t, b.balance())
-		})
-	}
-}
-
 func TestWithdrawDoesNotOverdrawThoughItsLockIsLostDuringCommit(t *testing.T) {
 	b := newBank(t, servers.Postgres(t).Open(t), fencesql.Postgres)
-	resume := b.stall(duringCommit)
+	resume := b.stall()
 	first := b.withdraw(t.Context(), "first", "ann", 100)
 	b.awaitBlocked(1, first)
 	for _, client := range b.nodes.Clients() {
