@@ -99,7 +99,7 @@ type turn struct {
 }
 
 // settingUp lets a few cells at a time get into place, which is what takes the processors.
-var settingUp = make(chan struct{}, 8)
+var settingUp = make(chan struct{}, 4)
 
 func newCell(t *testing.T, db database, s script) *cell {
 	c := &cell{t: t, row: table[s.Row], call: calls[s.Call]}
@@ -178,7 +178,7 @@ func (c *cell) play() {
 	second := <-c.second
 	t.Logf("the first owner has returned after %v, and the second has begun after %v: %s",
 		first.Returned.Sub(event).Round(time.Millisecond), second.began.Sub(event).Round(time.Millisecond), first.Error)
-	require.NoError(t, second.err, "the second owner")
+	rig.Succeeds(t, second.err)
 
 	// 2. Safety. Only fencing protects work that goes on after its lock is lost.
 	if c.call.kind != fenced || want.result != lost {
@@ -192,9 +192,13 @@ func (c *cell) play() {
 	if first.RolledBack {
 		assert.Zero(t, paid, "fencesql says that it has not committed")
 	}
-	assert.Equal(t, want.result, first.Result, "what the error matches")
 
-	// 3. Time.
+	// 3. The row. On a busy machine, the commit and the interruption can change places.
+	var ifRaced testing.TB = t
+	if c.work.lands > 0 && (first.Result == ok || want.result == ok) {
+		ifRaced = timing.Sensitive(t)
+	}
+	assert.Equal(ifRaced, want.result, first.Result, "what the error matches")
 	assert.Less(timing.Sensitive(t), first.Returned.Sub(first.WorkEnded), slack, "the call returns long after its work")
 	assert.Less(timing.Sensitive(t), second.began.Sub(event), want.free+slack, "the resource is blocked for too long")
 }

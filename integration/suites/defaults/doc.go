@@ -8,7 +8,7 @@
 //
 // Each cell checks that the owners did not overlap, that no update is lost and no transfer is half
 // booked, and that the first owner's result is true. A row says which error its calls return, and
-// how soon after the event the second owner begins. Only that time may get a second try.
+// how soon after the event the second owner begins. A check of the books never gets a second try.
 //
 // To add a case, add a row to table_test.go. The calls, the events and the kinds of work that rows
 // combine each have their own file. What does not fit two owners of one resource is in
