@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 var (
@@ -28,7 +30,7 @@ var (
 var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
-		"(a read lock does not count, nor does a permit of a semaphore: they keep no other writer out)")
+		"of a write lock; a read lock does not count, nor does a permit of a semaphore")
 	errNested = errors.New("fencesql: this call is inside the function of a Tx, so use its transaction; if this is a second database, the two cannot " +
 		"commit together: write to it after the first Tx has returned")
 )
@@ -44,6 +46,13 @@ func IsConflict(err error) bool {
 	return !errors.Is(err, ErrCommitUnknown) && (isPostgresConflict(err) || isMySQLConflict(err))
 }
 
+// refusal returns the error of a call that would be unsafe.
+func refusal(danger, cure string) error {
+	return fmt.Errorf("%s (%s); %s", danger, callersLine(), cure)
+}
+
+func callersLine() string { return reason.CallerOutside(reflect.TypeFor[Store]().PkgPath()) }
+
 // commitUnknown takes the cause as text: as an error it might invite a blind retry, such as
 // driver.ErrBadConn.
 func commitUnknown(cause string) error {
@@ -57,6 +66,30 @@ func withEndOf(ctx context.Context, err error) error {
 		if ended != nil && !errors.Is(err, ended) {
 			err = fmt.Errorf("%w: %w", err, ended)
 		}
+	}
+	return err
+}
+
+// withLoss makes err, which may be nil, match ErrLost if a loss has ended ctx. A loss never matches
+// context.Canceled, which programs take for a shutdown.
+func withLoss(ctx context.Context, err error) error {
+	if err == nil || ctx == nil {
+		return err
+	}
+	if cause := context.Cause(ctx); errors.Is(cause, redlock.ErrLost) && !errors.Is(err, redlock.ErrLost) {
+		err = fmt.Errorf("%w: %w", err, cause)
+	}
+	if errors.Is(err, redlock.ErrLost) && errors.Is(err, context.Canceled) {
+		return reason.NotCanceled{Err: err}
+	}
+	return err
+}
+
+// settled returns the result of Tx for err, which may be nil. It tells Pool.Do that an interrupted
+// transaction need not keep its lock: the next owner's claim waits for the outcome anyway.
+func settled(ctx context.Context, err error) error {
+	if err != nil && (ctx.Err() != nil || reason.IsInterruption(err)) {
+		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err
 }

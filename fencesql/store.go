@@ -4,7 +4,7 @@
 //
 //	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
 //		return store.Tx(ctx, withdraw)
-//	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
+//	}, redlock.WithMaxWait(2*time.Second), redlock.WithMaxHold(10*time.Second))
 //
 // One table has a row for each resource, with the highest fencing token that the database has seen.
 // Each transaction first claims the rows of its locks, and the database keeps these locked until
@@ -24,15 +24,12 @@
 //
 // A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
 // but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters
-// with several writers and compatible databases are not tested. Two are known to differ:
+// with several writers and compatible databases are not tested. Three are known to differ:
 //
-//   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that,
-//     use its pessimistic mode together with WithIsolation(sql.LevelReadCommitted).
+//   - On TiDB, a claim is refused except in the pessimistic mode at READ COMMITTED.
+//   - On Vitess, a claim is refused unless transaction_mode is 'single'.
 //   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you
 //     use WithIdleLimit(0).
-//
-// A database that imitates PostgreSQL but lacks pg_export_snapshot cannot show that no savepoint is
-// open. There a transaction whose ctx has ended is never committed, and its error says so.
 //
 // [complete example]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-ledger
 // [rules for your code]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#rules-for-your-code

@@ -3,9 +3,10 @@ package fencesql
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"io"
-	"log/slog"
-	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,10 +25,10 @@ type inside struct {
 	claim      func(context.Context) error
 }
 
-// strictTx runs fn in a strict Tx under a lock on "payer", and checks that it is committed if and
+// payerTx runs fn in a Tx under a lock on "payer", and checks that it is committed if and
 // only if it returns nil.
-func strictTx(t *testing.T, fn func(inside) error) error {
-	f, s := newFake(t, Postgres, WithStrict())
+func payerTx(t *testing.T, fn func(inside) error) error {
+	f, s := newFake(t, Postgres)
 	pool := newPool(t)
 	err := pool.Do(t.Context(), "payer", func(outer context.Context) error {
 		return s.Tx(outer, func(ctx context.Context, tx *sql.Tx) error {
@@ -44,7 +45,7 @@ func elsewhere(fn func() error) error {
 	return <-result
 }
 
-func TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
+func TestTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
 	for name, fn := range map[string]func(inside) error{
 		"Do": func(in inside) error {
 			return in.pool.Do(in.ctx, "payee", idle)
@@ -78,14 +79,14 @@ func TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
 			return err
 		},
 	} {
-		err := strictTx(t, fn)
+		err := payerTx(t, fn)
 		require.ErrorContains(t, err, notClaimed, name)
 		require.ErrorContains(t, err, `"payee"`, name)
 		require.ErrorContains(t, err, "unclaimed_test.go:", name)
 	}
 }
 
-func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
+func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 	for name, fn := range map[string]func(inside) error{
 		"claimed": func(in inside) error {
 			return in.pool.Do(in.ctx, "payee", in.claim)
@@ -115,16 +116,103 @@ func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 			require.ErrorIs(t, refusal, redlock.ErrHeld)
 			return err
 		},
+		"Outside of an unrelated ctx": func(in inside) error {
+			return in.pool.Do(redlock.Outside(t.Context()), "cache", idle)
+		},
+		"Outside in another goroutine": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(redlock.Outside(in.ctx), "cache", idle) })
+		},
+		"a read lock with an unrelated ctx": func(in inside) error {
+			_, err := in.pool.RLock(t.Context(), "rates")
+			return err
+		},
+		"a permit with an unrelated ctx": func(in inside) error {
+			return in.pool.Do(t.Context(), "exports", idle, redlock.WithPermits(2))
+		},
+		"another goroutine with an unrelated ctx": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(t.Context(), "payee", idle) })
+		},
 		"a goroutine that shares the outer lock": func(in inside) error {
 			return elsewhere(func() error { return in.pool.Do(in.outer, "payee", idle) })
 		},
 	} {
-		require.NoError(t, strictTx(t, fn), name)
+		require.NoError(t, payerTx(t, fn), name)
+	}
+}
+
+const unrelated = "inside a Tx of fencesql with an unrelated ctx"
+
+func TestTxRefusesALockCallWithAnUnrelatedContext(t *testing.T) {
+	pool, other := newPool(t), locked(t.Context(), t, "other")
+	never := func(context.Context) error { return errors.New("the function has run") }
+	l, err := pool.Lock(t.Context(), "handed over")
+	require.NoError(t, err)
+	handoff, err := l.Handoff(t.Context(), time.Minute)
+	require.NoError(t, err)
+	for name, call := range map[string]func() error{
+		"the request's ctx":       func() error { return pool.Do(t.Context(), "payee", never) },
+		"a ctx with another lock": func() error { return pool.MultiDo(other, []string{"payee", "fees"}, never) },
+		"Lead":                    func() error { return pool.Lead(t.Context(), "payee", never) },
+		"Adopt": func() error {
+			_, err := pool.Adopt(t.Context(), handoff)
+			return err
+		},
+	} {
+		var refusal error
+		err := payerTx(t, func(inside) error {
+			refusal = call()
+			return nil
+		})
+		require.ErrorContains(t, refusal, unrelated, name)
+		require.ErrorContains(t, refusal, "unclaimed_test.go:", name)
+		require.ErrorIs(t, err, refusal, "the refusal was ignored: %s", name)
+	}
+	_, err = pool.Adopt(t.Context(), handoff)
+	require.NoError(t, err, "the refusal has spent the handoff")
+}
+
+func TestAnOutsideFromBeforeTheTxIsNoWayOutOfIt(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool, worker := newPool(t), redlock.Outside(locked(t.Context(), t, "leader"))
+	payer := locked(worker, t, "payer")
+	lockWith := func(choose func(context.Context) context.Context) error {
+		return s.Tx(payer, func(ctx context.Context, _ *sql.Tx) error { return pool.Do(choose(ctx), "payee", idle) })
+	}
+	require.ErrorContains(t, lockWith(func(context.Context) context.Context { return worker }), unrelated)
+	require.ErrorContains(t, lockWith(func(ctx context.Context) context.Context { return ctx }), notClaimed)
+	require.NoError(t, lockWith(redlock.Outside))
+}
+
+// All transactions are open at once, under one lock, as on different databases.
+func TestAMistakeFailsOnlyItsOwnTx(t *testing.T) {
+	const n = 21
+	pool, leader := newPool(t), locked(t.Context(), t, "leader")
+	var open, done sync.WaitGroup
+	open.Add(n)
+	errs := make([]error, n)
+	for i := range n {
+		_, s := newFake(t, Postgres)
+		done.Go(func() {
+			errs[i] = s.Tx(leader, func(context.Context, *sql.Tx) error {
+				open.Done()
+				open.Wait()
+				_ = pool.Do([]context.Context{redlock.Outside(leader), leader, t.Context()}[i%3], fmt.Sprint("payee", i), idle)
+				return nil
+			})
+		})
+	}
+	done.Wait()
+	for i, err := range errs {
+		if i%3 == 0 {
+			require.NoError(t, err, "it has made no mistake")
+		} else {
+			require.ErrorContains(t, err, fmt.Sprintf(`"payee%d"`, i))
+		}
 	}
 }
 
 func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
-	_, s := newFake(t, Postgres, WithStrict())
+	_, s := newFake(t, Postgres)
 	var inner context.Context
 	require.NoError(t, s.Tx(locked(t.Context(), t, "payer"), func(ctx context.Context, tx *sql.Tx) error {
 		inner = locked(ctx, t, "payee")
@@ -133,20 +221,9 @@ func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
 	require.NoError(t, s.Tx(inner, nothing), "the first Tx has returned")
 }
 
-func TestAStrictTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
-	_, s := newFake(t, Postgres, WithStrict())
-	_, other := newFake(t, Postgres, WithStrict())
-	leader := locked(t.Context(), t, "leader")
-	require.NoError(t, s.Tx(leader, func(context.Context, *sql.Tx) error {
-		return elsewhere(func() error {
-			return other.Tx(leader, func(_ context.Context, tx *sql.Tx) error { return other.Claim(locked(leader, t, "payee"), tx) })
-		})
-	}), "it has taken no lock")
-}
-
 func TestAFailedClaimFailsItsTx(t *testing.T) {
 	for _, result := range []error{nil, io.EOF} {
-		err := strictTx(t, func(in inside) error {
+		err := payerTx(t, func(in inside) error {
 			require.ErrorIs(t, in.claim(t.Context()), errNoLock)
 			return result
 		})
@@ -165,26 +242,6 @@ func TestClaimRefusesAnotherTransactionInsideATx(t *testing.T) {
 		return nil
 	}))
 	require.Equal(t, []string{"BEGIN", "ROLLBACK"}, f.sent)
-}
-
-func TestThePoolLogsAnUnclaimedLockOnceForEachLineAndTxCommits(t *testing.T) {
-	var log strings.Builder
-	pool := newLoggingPool(t, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})))
-	_, s := newFake(t, Postgres)
-	ctx := locked(t.Context(), t, "payer")
-	for _, payee := range []string{"a", "b", "c"} {
-		require.NoError(t, s.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			require.NoError(t, pool.Do(ctx, "claimed", func(ctx context.Context) error { return s.Claim(ctx, tx) }))
-			require.NoError(t, pool.Do(ctx, payee, idle))
-			return pool.Do(ctx, "fees", idle)
-		}), "programs without WithStrict may take unrelated locks")
-		require.Equal(t, io.EOF, s.Tx(ctx, func(ctx context.Context, _ *sql.Tx) error {
-			return pool.Do(ctx, "rolled back", func(context.Context) error { return io.EOF })
-		}))
-	}
-	require.NoError(t, pool.Close())
-	require.Equal(t, 2, strings.Count(log.String(), notClaimed), "lines in the log: %s", &log)
-	require.Contains(t, log.String(), "take it before the Tx and give Tx its ctx, call Store.Claim or ClaimPgx with that ctx, or use Outside(ctx)")
 }
 
 func TestUnwrapFindsOnlyAnEmbeddedTransaction(t *testing.T) {
