@@ -23,12 +23,14 @@ type service struct {
 }
 
 func inService(t *testing.T, test func(t *testing.T, s service)) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := fakepool.NewPeers(t, 1)
-		client := fakepool.NewClients(t, fakepool.ClientOptions(nodes))[0]
-		client.AddHook(forFakeServer{client})
-		test(t, service{t, nodes[0], client})
-	})
+	synctest.Test(t, func(t *testing.T) { test(t, newService(t)) })
+}
+
+func newService(t *testing.T) service {
+	nodes := fakepool.NewPeers(t, 1)
+	client := fakepool.NewClients(t, fakepool.ClientOptions(nodes))[0]
+	client.AddHook(forFakeServer{client})
+	return service{t, nodes[0], client}
 }
 
 // forFakeServer rewrites the two commands of redsync that a fake server lacks: EVAL, and SET with
@@ -149,6 +151,33 @@ func TestBothLocksFinishACallOnlyIfTheOuterPoolShutsDownFirst(t *testing.T) {
 			require.ErrorIs(t, <-result, want)
 		})
 	}
+}
+
+func TestBothLocksKeepInterruptedWorkLockedThoughRedsyncUnlocks(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		old, locks := NewOldLocks(newService(t).client), &Locks{s.newPool(nil)}
+		ctx, hangUp := context.WithCancel(t.Context())
+		err := BothLocks{locks, old}.Do(ctx, "account:1", func(ctx context.Context) error {
+			hangUp()
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		require.ErrorIs(t, err, context.Canceled)
+		_, err = s.newPool(nil).TryLock(t.Context(), "account:1")
+		require.ErrorIs(t, err, redlock.ErrHeld, "the last write may still be under way")
+	})
+}
+
+func TestBothLocksReportALossAsNoShutdown(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		both := BothLocks{&Locks{s.newPool(nil)}, NewOldLocks(newService(t).client)}
+		err := both.Do(t.Context(), "account:1", func(ctx context.Context) error {
+			<-ctx.Done() // until the lease is over
+			return ctx.Err()
+		})
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.NotErrorIs(t, err, context.Canceled)
+	})
 }
 
 func TestInspectTellsWhetherEitherLibraryHasALock(t *testing.T) {

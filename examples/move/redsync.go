@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -37,11 +38,10 @@ func (l *OldLocks) Do(ctx context.Context, name string, work func(context.Contex
 // Locks replaces OldLocks. In step 1, its pool is that of NewPool.
 type Locks struct{ Pool *redlock.Pool }
 
-// Do runs work under a lease of five minutes. ctx limits only the wait; that of work ends if the
-// lock is lost.
+// Do runs work under a lease of five minutes. The ctx of work ends if the lock is lost, or a grace
+// after the caller's.
 func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) error) error {
-	return l.Pool.Do(ctx, name, work,
-		redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second), redlock.WithRunToCompletion())
+	return l.Pool.Do(ctx, name, work, redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second))
 }
 
 // Begin replaces a LockContext whose Value goes to another process. That one calls Finish.
@@ -90,9 +90,12 @@ func (l BothLocks) Do(ctx context.Context, name string, work func(context.Contex
 	var inner error // Do would hide an ErrHeld or ErrNoQuorum that its work returns
 	outer := l.Outer.Do(ctx, name, func(ctx context.Context) error {
 		inner = l.Inner.Do(ctx, name, work)
-		return nil
+		return inner
 	})
-	return errors.Join(inner, outer)
+	if errors.Is(outer, redlock.ErrLost) {
+		return outer
+	}
+	return cmp.Or(inner, outer)
 }
 
 // Transact is step 2.
