@@ -17,7 +17,8 @@ import (
 // If the lock is lost, the current migration runs to its end, and other processes get ErrDirty. Do
 // not force a version meanwhile.
 func MigrateUp(ctx context.Context, pool *redlock.Pool, name string, open func() (*migrate.Migrate, error)) error {
-	return pool.Do(ctx, name, func(ctx context.Context) error {
+	var stopped error // not the function's result: after a clean stop, the lock is free at once
+	err := pool.Do(ctx, name, func(ctx context.Context) error {
 		m, err := open()
 		if err != nil {
 			return err
@@ -29,6 +30,8 @@ func MigrateUp(ctx context.Context, pool *redlock.Pool, name string, open func()
 		if errors.Is(err, migrate.ErrNoChange) {
 			return nil // another process has done it
 		}
-		return cmp.Or(err, context.Cause(ctx)) // Up returns nil, too, if it was stopped
+		stopped = context.Cause(ctx) // Up returns nil, too, if it was stopped
+		return err
 	})
+	return cmp.Or(err, stopped)
 }

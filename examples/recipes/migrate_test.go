@@ -61,9 +61,14 @@ func TestOneMigrateProcessOfSeveralMigrates(t *testing.T) {
 
 func TestMigrateStopsAfterTheMigrationInWhichItsCtxEnds(t *testing.T) {
 	t.Parallel()
-	pool := newHosts(t, redlock.WithMaxHold(8*time.Second))[0]
 	for name, want := range map[string]error{"the lock is lost": redlock.ErrLost, "the caller cancels": context.Canceled} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var opts []redlock.Option
+			if want == redlock.ErrLost {
+				opts = append(opts, redlock.WithMaxHold(8*time.Second))
+			}
+			pool := newHosts(t, opts...)[0]
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			file := filepath.Join(t.TempDir(), "db")
@@ -77,6 +82,11 @@ func TestMigrateStopsAfterTheMigrationInWhichItsCtxEnds(t *testing.T) {
 				return m, err
 			})
 			require.ErrorIs(t, err, want)
+			if want == context.Canceled {
+				next, err := pool.TryLock(t.Context(), name)
+				require.NoError(t, err, "a clean stop has kept the lock")
+				require.NoError(t, next.Unlock(t.Context()))
+			}
 
 			m, err := openMigrate(file, nil)
 			require.NoError(t, err)
