@@ -30,7 +30,7 @@ func Example() {
 	err = pool.Do(ctx, "invoice:42", func(ctx context.Context) error {
 		fmt.Println("issuing") // pass ctx to all protected work: it ends if the lock is lost
 		return nil
-	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
 	switch {
 	case errors.Is(err, redlock.ErrHeld), errors.Is(err, redlock.ErrNoQuorum):
 		fmt.Println("not begun:", err)
@@ -88,9 +88,9 @@ func ExamplePool_Ready() {
 	}
 	defer pool.Close()
 
-	// New or restarted servers take about 45 s. In the handler of a readiness probe, allow a second
-	// instead.
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	// At startup, allow for the restart delay of new or restarted servers. In the handler of a
+	// readiness probe, allow a second instead.
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	if err := pool.Ready(ctx); err != nil {
 		fmt.Println(err) // what each node waits for, and how long
