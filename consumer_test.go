@@ -15,8 +15,8 @@ import (
 // These tests cannot be in the example's file, of which godoc would then show only a part.
 
 // consumeWithAHang gives the example's consumer the orders 1 to 100. The payment of order 85 calls
-// onHang, and hangs until WithMaxHold ends it.
-func consumeWithAHang(ctx context.Context, t *testing.T, onHang func()) (orders, paid, again []string) {
+// onHang, and hangs until its ctx ends, after maxHold at the latest.
+func consumeWithAHang(ctx context.Context, t *testing.T, maxHold time.Duration, onHang func()) (orders, paid, again []string) {
 	pool, err := redlock.New(redlocktest.Start(t, 3).Clients(), redlock.WithLogger(nil))
 	require.NoError(t, err)
 	defer pool.Close()
@@ -24,8 +24,7 @@ func consumeWithAHang(ctx context.Context, t *testing.T, onHang func()) (orders,
 		orders = append(orders, fmt.Sprint(i+1))
 	}
 	again = consume(ctx, orders, func(ctx context.Context, order string) error {
-		require.NoError(t, ctx.Err(), "a payment begins after the shutdown")
-		err := pool.Do(ctx, "order:"+order, func(work context.Context) error {
+		return pool.Do(ctx, "order:"+order, func(work context.Context) error {
 			if order == "85" {
 				onHang()
 				<-work.Done()
@@ -33,29 +32,28 @@ func consumeWithAHang(ctx context.Context, t *testing.T, onHang func()) (orders,
 			}
 			paid = append(paid, order)
 			return nil
-		}, redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
-		if order == "85" {
-			require.ErrorIs(t, err, redlock.ErrLost)
-			require.ErrorIs(t, err, context.Canceled, "released programs rely on this match")
-		}
-		return err
+		}, redlock.WithMaxHold(maxHold))
 	})
 	return orders, paid, again
 }
 
 func TestTheConsumerSkipsNoOrderAfterALostLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, paid, again := consumeWithAHang(t.Context(), t, func() {})
+		_, paid, again := consumeWithAHang(t.Context(), t, 10*time.Second, func() {})
 		require.Equal(t, 99, len(paid))
 		require.Equal(t, []string{"85"}, again)
 	})
 }
 
-func TestTheConsumerKeepsAnOrderWhoseLockIsLostDuringTheShutdown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, shutDown := context.WithCancel(t.Context())
-		orders, paid, again := consumeWithAHang(ctx, t, shutDown)
-		require.Equal(t, orders[:84], paid)
-		require.Equal(t, orders[84:], again)
-	})
+func TestTheConsumerKeepsAnOrderThatHangsDuringTheShutdown(t *testing.T) {
+	for name, maxHold := range map[string]time.Duration{"its lock is lost": time.Second, "its grace ends": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, shutDown := context.WithCancel(t.Context())
+				orders, paid, again := consumeWithAHang(ctx, t, maxHold, shutDown)
+				require.Equal(t, orders[:84], paid)
+				require.Equal(t, orders[84:], again)
+			})
+		})
+	}
 }

@@ -5,7 +5,7 @@
 //	err = pool.Do(ctx, "invoice:42", func(ctx context.Context) error {
 //		fmt.Println("issuing") // pass ctx to all protected work: it ends if the lock is lost
 //		return nil
-//	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+//	}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
 //
 // Create one [Pool] per process with [Open] or [New], and end it with [Pool.Shutdown] or
 // [Pool.Close]. [Pool.Do] runs a function under a lock; [Pool.Lock] and [Pool.TryLock] return a
@@ -37,9 +37,8 @@
 //
 // A lock alone does not make a payment safe. The [example service] adds these:
 //
-//   - [WithRunToCompletion], so that a caller who hangs up does not cut a commit short, and
-//     [WithMaxHold] to limit the work instead.
-//   - [WithMaxWait], so that a busy account is refused in time.
+//   - [WithMaxWait], so that a busy account is refused in time, and a limit for the work, such as
+//     [WithMaxHold].
 //   - Package [github.com/redlock/redlock/fencesql], so that the database rejects a process
 //     that was paused and has lost its lock.
 //   - An idempotency key, stored with the payment, so that the payment can be retried after any
@@ -60,12 +59,11 @@
 // An error says whether your work began:
 //
 //   - [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters]: not begun. You can retry.
-//   - [ErrWithin] (which also matches ErrHeld), [ErrSettings] (also ErrNoQuorum), [ErrClosed]: not
-//     begun, and a retry fails again.
+//   - [ErrWithin], [ErrSettings] (which also matches ErrNoQuorum), [ErrClosed]: not begun, and a
+//     retry fails again.
 //   - [ErrHandoffSpent]: not begun in this call. Lock the resource, and check whether the work was
 //     done.
-//   - [ErrLost]: possibly begun. Check what was done before you retry. The error often also
-//     matches [context.Canceled], so test your own ctx.Err() to recognise a shutdown.
+//   - [ErrLost]: possibly begun. Check what was done before you retry.
 //   - [ErrNotReleased], from [Lock.Unlock] only: the work is done. Others may have to wait until
 //     the lock expires.
 //

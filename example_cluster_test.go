@@ -68,7 +68,7 @@ func ExampleWithClusterVotes_partitions() {
 
 	for _, user := range []string{"ann", "bob"} {
 		err := poolOf(user).MultiDo(context.Background(), []string{user + ":inbox", user + ":archive"},
-			func(context.Context) error { return nil }, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+			func(context.Context) error { return nil }, redlock.WithMaxWait(10*time.Second))
 		if err != nil {
 			fmt.Println(err)
 		}

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"time"
@@ -14,12 +15,11 @@ import (
 // be idempotent.
 func consume(ctx context.Context, orders []string, pay func(context.Context, string) error) (again []string) {
 	for i, order := range orders {
-		// Only our own ctx tells of a shutdown. The error of pay can match context.Canceled after a
-		// lost lock, too.
-		if ctx.Err() != nil {
+		err := pay(ctx, order)
+		if errors.Is(err, context.Canceled) { // a shutdown
 			return append(again, orders[i:]...)
 		}
-		if err := pay(ctx, order); err != nil { // also during a shutdown, it may be partly paid
+		if err != nil { // after ErrLost, for example, the order may be partly paid
 			log.Printf("order %s: %v", order, err)
 			again = append(again, order)
 		}
@@ -50,7 +50,7 @@ func ExamplePool_Do_consumer() {
 			}
 			fmt.Println("paid", order)
 			return nil
-		}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(maxHold[order]))
+		}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(maxHold[order]))
 	}
 	fmt.Println("deliver again:", consume(ctx, []string{"A", "B", "C"}, pay))
 	// Output:

@@ -10,8 +10,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Prefer Pool.Do. With a handle, it is up to you to stop at a loss, and to check the error of
-// Unlock.
+// Prefer Pool.Do. With a handle, it is up to you to run the work with Lock.Do, and to check the
+// error of Unlock.
 func ExamplePool_Lock() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
@@ -35,7 +35,7 @@ func ExamplePool_Lock() {
 			return err // it says who holds the lock, or why the nodes did not grant it
 		}
 		defer lock.Unlock(ctx)                    // for a panic; it works even if ctx has ended
-		err = importRows(lock.Context())          // this context ends if the lock is lost
+		err = lock.Do(importRows)                 // its context ends if the lock is lost
 		return errors.Join(err, lock.Unlock(ctx)) // Unlock may be the first to see a loss
 	}
 

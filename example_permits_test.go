@@ -36,7 +36,7 @@ func ExampleWithPermits() {
 		return pool.Do(ctx, "bank-sessions", func(ctx context.Context) error {
 			// The permit is 0 or 1, and no other holder has that number.
 			return download(ctx, redlock.FromContext(ctx).Permit())
-		}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+		}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second))
 	}
 
 	for range 2 {

@@ -33,7 +33,7 @@ func ExamplePool_Do() {
 			}
 			seats--
 			return nil
-		}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+		}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
 		switch {
 		case err == nil:
 			fmt.Println(customer, "has a seat")
@@ -50,8 +50,8 @@ func ExamplePool_Do() {
 	// second has no seat: sold out
 }
 
-// The caller hangs up halfway. The work goes on, and the lock is released only after it.
-func ExampleWithRunToCompletion() {
+// The caller hangs up halfway. The work has a grace to finish, and the lock is released after it.
+func ExamplePool_Do_hangUp() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
 		panic(err)
@@ -70,13 +70,40 @@ func ExampleWithRunToCompletion() {
 		fmt.Println("the request:", request.Err())
 		fmt.Println("the work:", ctx.Err())
 		return nil
-	}, redlock.WithRunToCompletion(), redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
 	if err != nil {
 		fmt.Println(err)
 	}
 	// Output:
 	// the request: context canceled
 	// the work: <nil>
+}
+
+// A schema migration may take an hour, and must not be cut in half. The caller's deadline limits
+// only the wait.
+func ExampleWithRunToCompletion() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	startup, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	err = pool.Do(startup, "migrations", func(ctx context.Context) error {
+		_, hasDeadline := ctx.Deadline()
+		fmt.Println("the work has the caller's deadline:", hasDeadline)
+		return nil
+	}, redlock.WithRunToCompletion(), redlock.WithMaxHold(2*time.Hour))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: the work has the caller's deadline: false
 }
 
 // Both folders are locked, or neither. Their order does not matter, so two moves cannot deadlock.
@@ -95,7 +122,7 @@ func ExamplePool_MultiDo() {
 	err = pool.MultiDo(context.Background(), []string{"folder:inbox", "folder:archive"}, func(ctx context.Context) error {
 		fmt.Println("moving a file under", redlock.FromContext(ctx).Resources())
 		return nil
-	}, redlock.WithRunToCompletion(), redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
 	if err != nil {
 		fmt.Println(err)
 	}
@@ -162,7 +189,7 @@ func ExamplePool_Lead() {
 	for {
 		err := pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
 			term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
-			// schedule works until ctx ends, and returns only when all its work has stopped.
+			// schedule works until ctx ends, and returns nil once all its work has stopped.
 			return schedule(ctx, term)
 		})
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrClosed) {
@@ -233,11 +260,11 @@ func ExampleWithNested() {
 		return pool.Do(ctx, "document:17", func(ctx context.Context) error {
 			fmt.Println("saving")
 			return nil
-		}, redlock.WithNested(), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+		}, redlock.WithNested(), redlock.WithMaxWait(10*time.Second))
 	}
 	err = pool.Do(ctx, "document:17", func(ctx context.Context) error {
 		return save(ctx) // ctx carries the lock
-	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+	}, redlock.WithMaxWait(10*time.Second))
 	if err != nil {
 		fmt.Println(err)
 	}

@@ -77,6 +77,6 @@ func variantsOn(b testing.TB, n, concurrent int) []locker {
 func asPayment(p *redlock.Pool) lockFunc {
 	return func(ctx context.Context, resource string) (func() error, error) {
 		return func() error { return nil }, p.Do(ctx, resource, func(context.Context) error { return nil },
-			redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
+			redlock.WithMaxWait(2*time.Second), redlock.WithMaxHold(10*time.Second))
 	}
 }

@@ -46,12 +46,12 @@ func TestDocsStateTheRestartDelayOnce(t *testing.T) {
 
 // The godoc of each option has its default. The operators' table must agree.
 func TestDocsHaveTheDefaultsOfTheGodoc(t *testing.T) {
-	rows := mentions(t, `^docs/setup\.md$`, "(?m)^\\| [\\w ]+ \\| `(With\\w+` \\| \\d.*?) \\|")
-	require.Len(t, rows, 5)
+	rows := mentions(t, `^docs/setup\.md$`, "(?m)^\\| [\\w ]+ \\| `(With\\w+` \\| .*?) \\|")
+	require.Len(t, rows, 6)
 	for _, row := range rows {
 		option, value, _ := strings.Cut(row.text, "` | ")
 		godoc := mentions(t, `^\w*options\.go$`, fmt.Sprintf(`(// %s (?:.*\n//)*.*)\nfunc %[1]s\(`, option))[0].text
-		assert.Regexp(t, `Default ([\d.]+ \()?`+regexp.QuoteMeta(value), strings.ReplaceAll(godoc, "\n// ", " "), option)
+		assert.Regexp(t, `Default:? ([\d.]+ \()?`+regexp.QuoteMeta(value), strings.ReplaceAll(godoc, "\n// ", " "), option)
 	}
 }
 

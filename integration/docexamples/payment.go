@@ -42,7 +42,6 @@ func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, ke
 		})
 	},
 		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
-		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
 		redlock.WithMaxHold(10*time.Second), // a hung database cannot block the account for ever
 	)
 }

@@ -51,7 +51,7 @@ type Locker interface { // *redlock.Pool implements it
 
 // export is the code under test.
 func export(ctx context.Context, locks Locker, write func(context.Context) error) error {
-	return locks.Do(ctx, "export", write, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion())
+	return locks.Do(ctx, "export", write, redlock.WithMaxWait(2*time.Second))
 }
 
 type mockLocker struct{ lock *redlock.Lock }

@@ -26,9 +26,7 @@ const (
 )
 
 // payment has the options of the README's Withdraw.
-var payment = []redlock.LockOption{
-	redlock.WithMaxWait(2 * time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10 * time.Second),
-}
+var payment = []redlock.LockOption{redlock.WithMaxWait(2 * time.Second), redlock.WithMaxHold(10 * time.Second)}
 
 // days is the scheduler's clock: the test says when a day's job is due.
 var days = make(chan string)
@@ -70,7 +68,7 @@ func fetchStatement(ctx context.Context, pool *redlock.Pool, r request) error {
 	return do(ctx, pool, "bank-sessions", func(ctx context.Context) error {
 		time.Sleep(20 * time.Millisecond)
 		return withdraw(ctx, pool, r)
-	}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+	}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second))
 }
 
 // send is a payment with a lock inside its transaction, and with follow-up work.
@@ -175,7 +173,7 @@ func campaign(ctx context.Context, pool elector, schedule func(ctx context.Conte
 	for {
 		err := pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
 			term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
-			// schedule works until ctx ends, and returns only when all its work has stopped.
+			// schedule works until ctx ends, and returns nil once all its work has stopped.
 			return schedule(ctx, term)
 		})
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrClosed) {

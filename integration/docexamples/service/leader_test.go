@@ -62,7 +62,7 @@ func TestALeaderThatFailsOnceLogsItAndLeadsAgain(t *testing.T) {
 				return errDatabase
 			}
 			<-ctx.Done()
-			return ctx.Err()
+			return nil
 		})
 		require.Equal(t, 2, terms)
 		require.Contains(t, logged.String(), errDatabase.Error())
@@ -90,7 +90,7 @@ func TestALeaderEndsWithItsPool(t *testing.T) {
 		time.AfterFunc(time.Second, func() { shutdown <- pool.Shutdown(ctx) })
 		campaign(ctx, pool, func(ctx context.Context, _ uint64) error {
 			<-ctx.Done()
-			return ctx.Err()
+			return nil
 		})
 		require.NoError(t, <-shutdown)
 		require.NoError(t, ctx.Err(), "it has campaigned on a closed pool")
