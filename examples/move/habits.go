@@ -13,7 +13,7 @@ import (
 // AtMostHourly replaces a job's lock that is left to expire. ErrHeld means that work has run within
 // the hour. It is not meant for a name per message or user: the pool may renew each for that hour.
 func AtMostHourly(ctx context.Context, pool *redlock.Pool, name string, work func(context.Context) error) error {
-	return pool.Do(ctx, name, work, redlock.WithOnce(time.Hour), redlock.WithMaxHold(time.Hour), redlock.WithRunToCompletion())
+	return pool.Do(ctx, name, work, redlock.WithOnce(time.Hour), redlock.WithMaxHold(time.Hour))
 }
 
 // LockUnlessDown waits for a holder, but fails within seconds in an outage, which Lock alone would

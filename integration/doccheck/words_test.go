@@ -46,7 +46,7 @@ func TestDocsStateTheRestartDelayOnce(t *testing.T) {
 
 // The godoc of each option has its default. The operators' table must agree.
 func TestDocsHaveTheDefaultsOfTheGodoc(t *testing.T) {
-	rows := mentions(t, `^docs/setup\.md$`, "(?m)^\\| [\\w ]+ \\| `(With\\w+` \\| .*?) \\|")
+	rows := mentions(t, `^docs/setup\.md$`, "(?m)^\\| [\\w ]+ \\| `(With\\w+` \\| (?:\\d|a ).*?) \\|")
 	require.Len(t, rows, 6)
 	for _, row := range rows {
 		option, value, _ := strings.Cut(row.text, "` | ")

@@ -136,16 +136,17 @@ func runJobs(ctx context.Context, pool *redlock.Pool) error {
 			if day == "" {
 				return errNoDay
 			}
-			go bill(ctx, pool, day)
+			go runDay(ctx, pool, day)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// bill is a job that runs once, and makes payments.
-func bill(ctx context.Context, pool *redlock.Pool, day string) {
-	err := do(ctx, pool, "billing:"+day, func(ctx context.Context) error {
+// runDay is a job that runs once. It needs WithRunToCompletion, because its payments take further
+// locks during the pool's Shutdown.
+func runDay(ctx context.Context, pool *redlock.Pool, day string) {
+	err := do(ctx, pool, "job:"+day, func(ctx context.Context) error {
 		err := record(db, jobBegan, day)
 		for i := 0; i < paymentsOfJob && err == nil; i++ {
 			time.Sleep(25 * time.Millisecond)
@@ -153,9 +154,7 @@ func bill(ctx context.Context, pool *redlock.Pool, day string) {
 			err = docexamples.Retry(ctx, func(ctx context.Context) error { return withdraw(ctx, pool, r) })
 		}
 		return errors.Join(err, record(db, jobEnded, day))
-	},
-		redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour),
-		redlock.WithMaxWait(0), redlock.WithRunToCompletion())
+	}, redlock.WithRunToCompletion(), redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour))
 	if errors.Is(err, redlock.ErrHeld) {
 		err = record(db, jobSkipped, day)
 	}
