@@ -26,9 +26,7 @@ const (
 )
 
 // payment has the options of the README's Withdraw.
-var payment = []redlock.LockOption{
-	redlock.WithMaxWait(2 * time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10 * time.Second),
-}
+var payment = []redlock.LockOption{redlock.WithMaxWait(2 * time.Second), redlock.WithMaxHold(10 * time.Second)}
 
 // days is the scheduler's clock: the test says when a day's job is due.
 var days = make(chan string)
@@ -70,7 +68,7 @@ func fetchStatement(ctx context.Context, pool *redlock.Pool, r request) error {
 	return do(ctx, pool, "bank-sessions", func(ctx context.Context) error {
 		time.Sleep(20 * time.Millisecond)
 		return withdraw(ctx, pool, r)
-	}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+	}, redlock.WithPermits(2), redlock.WithMaxWait(10*time.Second))
 }
 
 // send is a payment with a lock inside its transaction, and with follow-up work.
@@ -138,16 +136,17 @@ func runJobs(ctx context.Context, pool *redlock.Pool) error {
 			if day == "" {
 				return errNoDay
 			}
-			go bill(ctx, pool, day)
+			go runDay(ctx, pool, day)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// bill is a job that runs once, and makes payments.
-func bill(ctx context.Context, pool *redlock.Pool, day string) {
-	err := do(ctx, pool, "billing:"+day, func(ctx context.Context) error {
+// runDay is a job that runs once. It needs WithRunToCompletion, because its payments take further
+// locks during the pool's Shutdown.
+func runDay(ctx context.Context, pool *redlock.Pool, day string) {
+	err := do(ctx, pool, "job:"+day, func(ctx context.Context) error {
 		err := record(db, jobBegan, day)
 		for i := 0; i < paymentsOfJob && err == nil; i++ {
 			time.Sleep(25 * time.Millisecond)
@@ -155,9 +154,7 @@ func bill(ctx context.Context, pool *redlock.Pool, day string) {
 			err = docexamples.Retry(ctx, func(ctx context.Context) error { return withdraw(ctx, pool, r) })
 		}
 		return errors.Join(err, record(db, jobEnded, day))
-	},
-		redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour),
-		redlock.WithMaxWait(0), redlock.WithRunToCompletion())
+	}, redlock.WithRunToCompletion(), redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour))
 	if errors.Is(err, redlock.ErrHeld) {
 		err = record(db, jobSkipped, day)
 	}
@@ -175,7 +172,7 @@ func campaign(ctx context.Context, pool elector, schedule func(ctx context.Conte
 	for {
 		err := pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
 			term := redlock.FromContext(ctx).Fence() // rises with each term: send it with each write
-			// schedule works until ctx ends, and returns only when all its work has stopped.
+			// schedule works until ctx ends, and returns nil once all its work has stopped.
 			return schedule(ctx, term)
 		})
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrClosed) {
