@@ -39,7 +39,7 @@ func TestOutcomes(t *testing.T) {
 		want    outcome
 		isError bool
 	}{
-		{nil, "acquired", false}, {left, "cancelled", false}, {heldTooLong, "held", false}, {within, "held", false},
+		{nil, "acquired", false}, {left, "cancelled", false}, {heldTooLong, "held", false}, {within, "other", true},
 		{tooLate, "timeout", true}, {closed, "closed", true}, {errors.New("new"), "other", true},
 		{redlock.ErrTooManyWaiters, "too_many_waiters", true}, {redlock.ErrHandoffSpent, "handoff_spent", true},
 	} {
@@ -92,7 +92,7 @@ func TestACallUnderALostLockIsNoCallerWhoHasLeft(t *testing.T) {
 					_, err := pool.Lock(ctx, c.inner, redlock.WithNested())
 					return err
 				}, redlock.WithMaxHold(time.Minute))
-				require.ErrorIs(t, err, context.Canceled)
+				require.Equal(t, c.want == "cancelled", errors.Is(err, context.Canceled), err)
 				require.Equal(t, []string{"acquired", "acquired", c.want}, []string{<-outcomes, <-outcomes, <-outcomes})
 			})
 		})
