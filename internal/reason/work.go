@@ -3,6 +3,9 @@ package reason
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 )
 
 // NotCanceled is the error of work that the loss of a lock has ended. It matches all that Err does
@@ -28,9 +31,15 @@ func (e Settled) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e Settled) Unwrap() error { return e.Err }
 
-// IsInterruption reports whether err is a cancellation or a timeout.
+// IsInterruption reports whether err is a cancellation or a timeout. Its text counts, too, because
+// %v and gRPC drop the chain, and a missed interruption can lose an update.
 func IsInterruption(err error) bool {
 	var timeout interface{ Timeout() bool }
-	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
-		errors.As(err, &timeout) && timeout.Timeout()
+	if errors.As(err, &timeout) && timeout.Timeout() {
+		return true
+	}
+	text := fmt.Sprint(err)
+	return slices.ContainsFunc([]error{context.Canceled, context.DeadlineExceeded}, func(ended error) bool {
+		return errors.Is(err, ended) || strings.Contains(text, ended.Error())
+	})
 }
