@@ -1,6 +1,9 @@
 package txscope
 
-import "runtime"
+import (
+	"runtime"
+	"slices"
+)
 
 // A lock call with an unrelated ctx has only its goroutine in common with its transaction, and Go
 // has no goroutine-local storage. So Run writes a number into the call stack, as one frame for each
@@ -37,7 +40,6 @@ func frameOf(digit func(int, func() error) error) uintptr {
 }
 
 // stackNumber returns the number of the callNumbered that this goroutine is in; 0 if there is none.
-// It only compares program counters, because looking up their functions costs more than the walk.
 func stackNumber() (n int) {
 	stack := make([]uintptr, 128)
 	depth := runtime.Callers(2, stack)
@@ -45,13 +47,25 @@ func stackNumber() (n int) {
 		stack = make([]uintptr, 4*depth)
 		depth = runtime.Callers(2, stack)
 	}
+	if !slices.Contains(stack[:depth], digit1PC) {
+		return 0 // the usual case, in which no function has to be looked up
+	}
 	for _, pc := range stack[:depth] { // the innermost digit is the most significant
-		switch pc {
-		case digit0PC:
+		switch {
+		case pc == digit0PC:
 			n = 2 * n
-		case digit1PC:
+		case pc == digit1PC:
 			n = 2*n + 1
+		case isUnwinding(pc):
+			return n
 		}
 	}
 	return n
+}
+
+// isUnwinding returns whether a frame calls deferred functions for a panic or Goexit. The frames
+// beyond it are still on the stack, although their transaction may have ended.
+func isUnwinding(pc uintptr) bool {
+	name := runtime.FuncForPC(pc - 1).Name()
+	return name == "runtime.gopanic" || name == "runtime.Goexit"
 }

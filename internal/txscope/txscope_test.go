@@ -2,6 +2,7 @@ package txscope
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -32,6 +33,23 @@ func TestAPanicFreesTheNumber(t *testing.T) {
 	require.Panics(t, func() { _, _ = Run(t.Context(), 1, nil, func(context.Context) error { panic("bug") }) })
 	require.Nil(t, Of(1))
 	require.Zero(t, running.count.Load())
+}
+
+// Deferred functions run on top of the frames of the transaction that has ended.
+func TestAHandlerOfAPanicIsOutsideTheTransaction(t *testing.T) {
+	for name, leave := range map[string]func(){"panic": func() { panic("bug") }, "Goexit": runtime.Goexit} {
+		var inHandler, inNextTx int
+		var done sync.WaitGroup
+		done.Go(func() {
+			defer func() {
+				_, inHandler = recover(), stackNumber()
+				_ = callNumbered(2, func() error { inNextTx = stackNumber(); return nil })
+			}()
+			_ = callNumbered(3, func() error { leave(); return nil })
+		})
+		done.Wait()
+		require.Equal(t, []int{0, 2}, []int{inHandler, inNextTx}, name)
+	}
 }
 
 // BenchmarkPayment is all that this package does for one lock call and its transaction, 30 frames
