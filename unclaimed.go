@@ -15,10 +15,10 @@ import (
 // nothing unless it has claimed the lock with Store.Claim.
 
 // enclosingTx returns the transaction that has to claim the lock of a call; nil if there is none.
-// Read locks and permits, which exclude no other writer, need no claim. If ctx has none of the
-// transaction's locks, enclosingTx refuses the call, and the transaction fails with it.
+// Permits, which exclude nobody, need no claim. If ctx has none of the transaction's locks,
+// enclosingTx refuses the call, and the transaction fails with it.
 func enclosingTx(ctx context.Context, p *lease.Policy, resources []string) (*txscope.Scope, error) {
-	if p.Mode == lease.Shared || p.Permits > 0 {
+	if p.Permits > 0 {
 		return nil, nil
 	}
 	tx := txscope.Around(ctx)
@@ -28,6 +28,9 @@ func enclosingTx(ctx context.Context, p *lease.Policy, resources []string) (*txs
 	err := usageError("the lock on %s was requested inside a Tx of fencesql with an unrelated ctx, so an update could be lost (%s); "+
 		"pass the ctx that the function of Tx gets and claim the lock, or use Outside(ctx) if it protects nothing in that database",
 		reason.Names(resources), callersLine())
+	if p.Mode == lease.Shared {
+		err = readLockInTxError(resources)
+	}
 	tx.Refused(err)
 	return nil, err
 }
@@ -38,10 +41,19 @@ func noteInTransaction(tx *txscope.Scope, l *Lock) {
 	if tx == nil || l == nil || l.isReentrant() {
 		return
 	}
+	if l.Reads() {
+		tx.Refused(readLockInTxError(l.Resources()))
+		return
+	}
 	mistake := usageError("the lock on %s was taken inside a Tx of fencesql and not claimed, so an update could be lost (%s); "+
 		"take it before the Tx and give Tx its ctx, call Store.Claim or ClaimPgx with that ctx, or use Outside(ctx) if it protects nothing in that database",
 		reason.Names(l.Resources()), callersLine())
 	tx.Taken(txscope.Lock{Token: l.Token(), Mistake: mistake})
+}
+
+func readLockInTxError(resources []string) error {
+	return usageError("the read lock on %s cannot be fenced, so the Tx of fencesql around it could commit after the next writer has read (%s); "+
+		"use a shared lock of the database, or Outside(ctx) if it protects nothing in that database", reason.Names(resources), callersLine())
 }
 
 func callersLine() string { return reason.CallerOutside(reflect.TypeFor[Lock]().PkgPath()) }

@@ -46,10 +46,11 @@ import (
 // Otherwise nothing is committed. If the lock protects nothing in this database, take it with
 // redlock.Outside(ctx). A goroutine that fn starts is checked only if it uses fn's ctx.
 //
-// A ctx with a read lock is refused, because a slow commit could land after the next writer has
-// read. To keep payments out of an end-of-day close, use a shared lock of the database instead: on
-// PostgreSQL at READ COMMITTED, begin fn with pg_advisory_xact_lock_shared in each payment, and
-// with pg_advisory_xact_lock in the close. Permits are checked in step 3, but not fenced.
+// A read lock is refused, in ctx or taken by fn, because a slow commit could land after the next
+// writer has read. To keep payments out of an end-of-day close, use a shared lock of the database
+// instead: on PostgreSQL at READ COMMITTED, begin fn with pg_advisory_xact_lock_shared in each
+// payment, and with pg_advisory_xact_lock in the close. Permits are checked in step 3, but not
+// fenced.
 //
 // Goroutines that share a lock, such as that of Pool.Lead, may each call Tx. Their transactions run
 // one after another, and each occupies a connection while it waits. If a worker's own lock protects

@@ -103,8 +103,12 @@ func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 		"Outside": func(in inside) error {
 			return in.pool.Do(redlock.Outside(in.ctx), "cache", func(ctx context.Context) error { return in.pool.Do(ctx, "index", idle) })
 		},
-		"a read lock": func(in inside) error {
-			_, err := in.pool.RLock(in.ctx, "rates")
+		"a read lock under Outside": func(in inside) error {
+			_, err := in.pool.RLock(redlock.Outside(in.ctx), "rates")
+			return err
+		},
+		"a reentrant read lock": func(in inside) error {
+			_, err := in.pool.RLock(in.ctx, "payer", redlock.WithNested())
 			return err
 		},
 		"a permit": func(in inside) error {
@@ -122,10 +126,6 @@ func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 		"Outside in another goroutine": func(in inside) error {
 			return elsewhere(func() error { return in.pool.Do(redlock.Outside(in.ctx), "cache", idle) })
 		},
-		"a read lock with an unrelated ctx": func(in inside) error {
-			_, err := in.pool.RLock(t.Context(), "rates")
-			return err
-		},
 		"a permit with an unrelated ctx": func(in inside) error {
 			return in.pool.Do(t.Context(), "exports", idle, redlock.WithPermits(2))
 		},
@@ -137,6 +137,22 @@ func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 		},
 	} {
 		require.NoError(t, payerTx(t, fn), name)
+	}
+}
+
+func TestTxRefusesAReadLockThatItsFunctionTakes(t *testing.T) {
+	for _, related := range []bool{true, false} {
+		err := payerTx(t, func(in inside) error {
+			if !related {
+				in.ctx = t.Context()
+			}
+			if day, err := in.pool.RLock(in.ctx, "day"); err == nil {
+				return day.Unlock(in.ctx)
+			}
+			return nil
+		})
+		require.ErrorContains(t, err, `the read lock on "day"`)
+		require.ErrorContains(t, err, "unclaimed_test.go:")
 	}
 }
 
