@@ -227,7 +227,8 @@ func ExampleWithOnce() {
 	}
 
 	for range 2 {
-		err := pool.Do(ctx, "newsletter", sendNewsletter, redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour))
+		err := pool.Do(ctx, "newsletter", sendNewsletter,
+			redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour), redlock.WithRunToCompletion())
 		switch {
 		case errors.Is(err, redlock.ErrHeld):
 			fmt.Println("another host has today's run")

@@ -74,10 +74,12 @@ func TestMigrateStopsAfterTheMigrationInWhichItsCtxEnds(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "db")
 			err := MigrateUp(ctx, pool, name, func() (m *migrate.Migrate, err error) {
 				m, err = openMigrate(file, func() {
+					limit := time.Minute
 					if want == context.Canceled {
 						cancel()
+						limit = 3 * time.Second // less than the grace
 					}
-					require.Eventually(t, func() bool { return len(m.GracefulStop) > 0 }, time.Minute, time.Millisecond)
+					require.Eventually(t, func() bool { return len(m.GracefulStop) > 0 }, limit, time.Millisecond)
 				})
 				return m, err
 			})
