@@ -86,9 +86,9 @@ func withLoss(ctx context.Context, err error) error {
 }
 
 // settled returns the result of Tx for err, which may be nil. It tells Pool.Do that an interrupted
-// transaction need not keep its lock: the next owner's claim waits for the outcome anyway.
+// or stale transaction need not keep its lock: the next owner's claim waits for the outcome anyway.
 func settled(ctx context.Context, err error) error {
-	if err != nil && (ctx.Err() != nil || reason.IsInterruption(err)) {
+	if err != nil && (ctx.Err() != nil || reason.IsInterruption(err) || errors.Is(err, redlock.ErrLost)) {
 		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err

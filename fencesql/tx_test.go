@@ -219,6 +219,16 @@ func TestAnInterruptedTxFreesItsResourceAtOnce(t *testing.T) {
 	}
 }
 
+func TestAStaleTxFreesItsResourceAtOnce(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool := newPool(t)
+	require.ErrorIs(t, pool.Do(t.Context(), "a", func(ctx context.Context) error {
+		return s.Tx(ctx, func(context.Context, *sql.Tx) error { return ErrStale })
+	}), ErrStale)
+	_, err := pool.TryLock(t.Context(), "a")
+	require.NoError(t, err)
+}
+
 func TestAClaimHasEachResourceOnceAndInOrder(t *testing.T) {
 	_, s := newFake(t, Postgres)
 	outer := locked(t.Context(), t, "a", "b", "c", "d")

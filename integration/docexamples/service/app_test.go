@@ -154,7 +154,7 @@ func runDay(ctx context.Context, pool *redlock.Pool, day string) {
 			err = docexamples.Retry(ctx, func(ctx context.Context) error { return withdraw(ctx, pool, r) })
 		}
 		return errors.Join(err, record(db, jobEnded, day))
-	}, redlock.WithRunToCompletion(), redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour))
+	}, redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(12*time.Hour), redlock.WithRunToCompletion())
 	if errors.Is(err, redlock.ErrHeld) {
 		err = record(db, jobSkipped, day)
 	}
