@@ -149,7 +149,7 @@ func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.
 	}
 	if err != nil {
 		s.catchUp(ctx, c, query, err) // now, while the lock is still held
-		err = withLoss(ctx, err)
+		err = settled(ctx, err)
 		scope.Refused(err)
 		return err
 	}
@@ -168,7 +168,7 @@ func (s *Store) claimForeign(ctx context.Context, query queryRow, rollback func(
 		rollback()
 		s.catchUp(ctx, c, queryRowOf(s.db), err)
 	}
-	return withLoss(ctx, err)
+	return settled(ctx, err)
 }
 
 // raiseLate is raise for a transaction that may have run other statements.

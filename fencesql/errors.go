@@ -70,12 +70,9 @@ func withEndOf(ctx context.Context, err error) error {
 	return err
 }
 
-// withLoss makes err, which may be nil, match ErrLost if a loss has ended ctx. A loss never matches
+// withLoss makes err match ErrLost if a loss has ended ctx. A loss never matches
 // context.Canceled, which programs take for a shutdown.
 func withLoss(ctx context.Context, err error) error {
-	if err == nil || ctx == nil {
-		return err
-	}
 	if cause := context.Cause(ctx); errors.Is(cause, redlock.ErrLost) && !errors.Is(err, redlock.ErrLost) {
 		err = fmt.Errorf("%w: %w", err, cause)
 	}
@@ -85,10 +82,11 @@ func withLoss(ctx context.Context, err error) error {
 	return err
 }
 
-// settled returns the result of Tx for err, which may be nil. It tells Pool.Do that an interrupted
-// or stale transaction need not keep its lock: the next owner's claim waits for the outcome anyway.
+// settled returns the result of Tx or Claim for err, which may be nil. It tells Pool.Do that an
+// interrupted or stale transaction need not keep its lock: the next owner's claim waits for the
+// outcome anyway.
 func settled(ctx context.Context, err error) error {
-	if err != nil && (ctx.Err() != nil || reason.IsInterruption(err) || errors.Is(err, redlock.ErrLost)) {
+	if err != nil && ctx != nil && (ctx.Err() != nil || reason.IsInterruption(err) || errors.Is(err, redlock.ErrLost)) {
 		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err

@@ -44,7 +44,8 @@ import (
 //
 // A write lock that fn takes needs the ctx that fn receives, and must be passed to [Store.Claim].
 // Otherwise nothing is committed. If the lock protects nothing in this database, take it with
-// redlock.Outside(ctx). A goroutine that fn starts is checked only if it uses fn's ctx.
+// redlock.Outside(ctx). A goroutine that fn starts, or a handler of its panic, is checked only if
+// it uses fn's ctx.
 //
 // A read lock is refused, in ctx or taken by fn, because a slow commit could land after the next
 // writer has read. To keep payments out of an end-of-day close, use a shared lock of the database

@@ -229,6 +229,20 @@ func TestAStaleTxFreesItsResourceAtOnce(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestAnInterruptedClaimFreesItsResourceAtOnce(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool := newPool(t)
+	require.ErrorIs(t, pool.Do(t.Context(), "a", func(ctx context.Context) error {
+		tx, err := s.db.Begin()
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(ctx)
+		cancel()
+		return s.Claim(ctx, tx)
+	}), context.Canceled)
+	_, err := pool.TryLock(t.Context(), "a")
+	require.NoError(t, err)
+}
+
 func TestAClaimHasEachResourceOnceAndInOrder(t *testing.T) {
 	_, s := newFake(t, Postgres)
 	outer := locked(t.Context(), t, "a", "b", "c", "d")

@@ -11,8 +11,8 @@ import (
 // This file has the code for docs/migration.md that replaces a habit rather than a library.
 
 // AtMostHourly replaces a job's lock that is left to expire. ErrHeld means that work has run within
-// the hour; two runs can be up to 10 s closer than that. It is not meant for a name per message or
-// user: the pool may renew each for that hour.
+// the hour. Two runs can be 10 s closer than that, or minutes after an outage. ctx limits only the
+// wait. It is not meant for a name per message or user: the pool may renew each for that hour.
 func AtMostHourly(ctx context.Context, pool *redlock.Pool, name string, work func(context.Context) error) error {
 	return pool.Do(ctx, name, work, redlock.WithOnce(time.Hour), redlock.WithMaxHold(time.Hour), redlock.WithRunToCompletion())
 }

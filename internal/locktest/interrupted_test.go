@@ -128,6 +128,8 @@ func TestInterruptedWorkKeepsItsLockForAGrace(t *testing.T) {
 		"a timeout of its own":        {do(fails(fmt.Errorf("commit: %w", context.DeadlineExceeded))), defaultGrace},
 		"a timeout as text":           {do(fails(fmt.Errorf("commit: %v", context.DeadlineExceeded))), defaultGrace},
 		"a cancellation as text":      {do(fails(errors.New("rpc error: code = Canceled desc = context canceled"))), defaultGrace},
+		"a timeout of gRPC":           {do(fails(errors.New("rpc error: code = DeadlineExceeded desc = stream terminated"))), defaultGrace},
+		"a socket's timeout as text":  {do(fails(fmt.Errorf("commit: %v", os.ErrDeadlineExceeded))), defaultGrace},
 		"a socket's timeout":          {do(fails(os.ErrDeadlineExceeded)), defaultGrace},
 		"the cause of a hang-up":      {do(func(context.Context) error { time.Sleep(2 * time.Second); return errHungUp }), defaultGrace},
 		"WithRunToCompletion":         {do(fails(context.Canceled), WithRunToCompletion()), defaultGrace},

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"regexp"
 )
 
 // NotCanceled is the error of work that the loss of a lock has ended. It matches all that Err does
@@ -31,15 +30,13 @@ func (e Settled) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e Settled) Unwrap() error { return e.Err }
 
+// interruptionText matches what is left of a cancellation or a timeout after %v or gRPC.
+var interruptionText = regexp.MustCompile(`context (canceled|deadline exceeded)|i/o timeout|code = (Canceled|DeadlineExceeded)`)
+
 // IsInterruption reports whether err is a cancellation or a timeout. Its text counts, too, because
-// %v and gRPC drop the chain, and a missed interruption can lose an update.
+// a missed interruption can lose an update.
 func IsInterruption(err error) bool {
 	var timeout interface{ Timeout() bool }
-	if errors.As(err, &timeout) && timeout.Timeout() {
-		return true
-	}
-	text := fmt.Sprint(err)
-	return slices.ContainsFunc([]error{context.Canceled, context.DeadlineExceeded}, func(ended error) bool {
-		return errors.Is(err, ended) || strings.Contains(text, ended.Error())
-	})
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+		errors.As(err, &timeout) && timeout.Timeout() || interruptionText.MatchString(fmt.Sprint(err))
 }
