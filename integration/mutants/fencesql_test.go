@@ -307,7 +307,7 @@ var databaseMutants = []mutant{
 		check{fencesqltest, "TestClaimPgxKnowsItsTransactionInASavepointOrAWrapper", "taken for another transaction's"}},
 	{"fencesql takes the next TxPgx on a connection for the last",
 		one(txscope, "return other == s })\n\t}", "return other.tx == s.tx })\n\t}"),
-		check{fencesqltest, "TestALockFromInsideATxPgxDoesNotBelongToTheNextOnItsConnection", "the first TxPgx has returned"}},
+		check{"internal/txscope", "TestACtxThatOutlivesItsFunctionIsInNoTransaction", "the first function has returned"}},
 	{"fencesql commits after a ClaimPgx with a wrong store",
 		one("fencesql/begun.go", "scope.Refused(errNotPostgres)", ""),
 		check{fencesqltest, "TestAClaimPgxWithAWrongStoreFailsItsTxPgx", "dialect Postgres"}},

@@ -65,7 +65,7 @@ func (k *checker) claims(p *pool, what call) (c *claim, over func()) {
 // meets notes what a server has in the way of a client's calls, as far as a command of that client
 // names their keys. Call it before and after the command, which may make an offer to a waiter.
 func (k *checker) meets(asker *client, n *node, s *peer.Server, command []string) {
-	if command[0] != "evalsha" {
+	if command[0] != "evalsha" && command[0] != "getrange" { // a job may inspect the key, see findHold
 		return
 	}
 	k.mu.Lock()

@@ -183,6 +183,7 @@ func TestInterruptedWorkKeepsItsLockForAGrace(t *testing.T) {
 					waited := (<-acquiredAt(t, rival, "a")).Sub(returned)
 					require.GreaterOrEqual(t, waited, r.stays, "released under a write")
 					require.Less(t, waited, r.stays+200*time.Millisecond, "blocked for too long")
+					synctest.Wait() // for the rival's Unlock
 				})
 			})
 		}

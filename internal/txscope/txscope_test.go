@@ -35,6 +35,16 @@ func TestAPanicFreesTheNumber(t *testing.T) {
 	require.Zero(t, running.count.Load())
 }
 
+// pgx gives the same connection to one transaction after another.
+func TestACtxThatOutlivesItsFunctionIsInNoTransaction(t *testing.T) {
+	var first context.Context
+	_, _ = Run(t.Context(), "conn", nil, func(ctx context.Context) error { first = ctx; return nil })
+	_, _ = Run(t.Context(), "conn", nil, func(context.Context) error {
+		require.Nil(t, ofContext(first), "the first function has returned")
+		return nil
+	})
+}
+
 // Deferred functions run on top of the frames of the transaction that has ended.
 func TestAHandlerOfAPanicIsOutsideTheTransaction(t *testing.T) {
 	for name, leave := range map[string]func(){"panic": func() { panic("bug") }, "Goexit": runtime.Goexit} {
