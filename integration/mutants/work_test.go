@@ -111,7 +111,7 @@ var workMutants = []mutant{
 		one("job.go", "restarted > 0 && !looked", "restarted < 0 && !looked"),
 		check{locktest, "TestAHostDoesNotOutwaitAHoldOnRestartedNodes", "held by another"}},
 	{"job: a hold without a unit is accepted",
-		one("lockoptions.go", `o.checkUnit("WithOnce", d, shortestHold)`, ""),
+		one("lockoptions.go", `o.checkUnit("WithOnce", d, lease.ShortestHold)`, ""),
 		check{locktest, "TestADurationWithoutAUnitIsRefused", "An error is expected"}},
 	{"a maximum hold counts from the request",
 		[]edit{{"internal/lease/acquire.go", "a.proof.began = now", ""},

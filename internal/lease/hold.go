@@ -80,6 +80,10 @@ func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	return most + d.Allowance(most)
 }
 
+// ShortestHold is the least minimum hold. It is above a day in milliseconds that was mistaken for
+// nanoseconds.
+const ShortestHold = 100 * time.Millisecond
+
 // MostCredit returns how much of a minimum hold may have passed before the grant. The rest must
 // keep out the hosts that have waited alongside, for example through a restart of the nodes.
 func MostCredit(hold time.Duration) time.Duration { return hold / 10 }

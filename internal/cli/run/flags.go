@@ -7,18 +7,16 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 )
 
 const (
-	minTTL   = 100 * time.Millisecond // ending a process takes time
-	maxGrace = 5 * time.Second        // of the default grace
-	minGrace = 30 * time.Millisecond
-
-	// The library's limits.
-	shortestHold = 100 * time.Millisecond
-	longestHold  = 365 * 24 * time.Hour
+	minTTL      = 100 * time.Millisecond // ending a process takes time
+	maxGrace    = 5 * time.Second        // of the default grace
+	minGrace    = 30 * time.Millisecond
+	longestHold = 365 * 24 * time.Hour // the library's limit
 )
 
 // flags are those of run and lead.
@@ -161,8 +159,8 @@ func (f *flags) checkHold() error {
 		return cli.Usagef("with --wait, a host could run the job again when the minimum hold ends: leave out --wait; --once waits for the nodes by itself")
 	case f.shared:
 		return cli.Usagef("-s lets several hosts hold the lock at once, so in spite of %s the job would run on each of them: leave out -s", flag)
-	case hold < shortestHold:
-		return cli.Usagef("%s %v: give a time that exceeds the spread of the hosts' start times, and at least %v", flag, hold, shortestHold)
+	case hold < lease.ShortestHold:
+		return cli.Usagef("%s %v: give a time that exceeds the spread of the hosts' start times, and at least %v", flag, hold, lease.ShortestHold)
 	case hold > longestHold:
 		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
 	case f.onceGiven && f.guard == 0 && f.ttl > cli.DefaultTTL:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,7 +24,7 @@ func TestImpossibleDurationsAreRefused(t *testing.T) {
 		{"grace as long as max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second, graceGiven: true, grace: time.Second}, "--max-hold"},
 		{"grace nearly as long as max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second, graceGiven: true, grace: 999 * time.Millisecond}, "no time to work"},
 		{"once for no time", flags{ttl: cli.DefaultTTL, onceGiven: true}, "--once"},
-		{"a minimum hold below the limit", flags{ttl: cli.DefaultTTL, minHoldGiven: true, minHold: shortestHold - 1}, "--min-hold"},
+		{"a minimum hold below the limit", flags{ttl: cli.DefaultTTL, minHoldGiven: true, minHold: lease.ShortestHold - 1}, "--min-hold"},
 		{"once above the limit", flags{ttl: cli.DefaultTTL, onceGiven: true, once: longestHold + 1}, "--once"},
 		{"once, after a wait", flags{ttl: cli.DefaultTTL, onceGiven: true, once: time.Hour, waitGiven: true, wait: 1}, "--wait"},
 		{"once that release could not end", flags{ttl: time.Minute, onceGiven: true, once: time.Hour}, "--guard 0"},

@@ -94,8 +94,8 @@ func (r *runner) run(keys, args []string) error {
 		return r.abandon(pool, lock, err)
 	}
 
-	// 4. Survivors still work under the lock, so it must last until its deadline. Close would
-	// release it. A hold that ends later is stored as usual.
+	// 4. Survivors still work under the lock, so it must last until its deadline. So it is not
+	// unlocked. A hold that ends later is stored as usual.
 	if s.survivors.givenUp && !(lock.Valid() && holdEnds.After(lock.ValidUntil())) {
 		return exitFor(s, lock.Err())
 	}
