@@ -17,6 +17,8 @@
 //   - Keyspace founding: pools of one and three nodes, init, two restarts. Search: exhaustive.
 //   - Stamps: short-lived and older clients, a wrong clock, old data. Search: exhaustive, 716 000
 //     states.
+//   - A stock master: the only node, without min-replicas-to-write; a partition, and pools that come
+//     and go. Further runs show its limits. Search: exhaustive.
 //   - Bridging: 1 and 3 nodes; restarts, stale masters, readers, clock faults, revocation. Search:
 //     exhaustive.
 //   - Long keys: a lease, a minimum hold and a handoff on 3 nodes. Search: exhaustive.
@@ -58,7 +60,7 @@ type run struct {
 
 // runs returns all runs, in the order in which they are printed.
 func runs() []run {
-	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(),
+	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(), followingRuns(),
 		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns(),
 		clusterRuns(), migrationRuns(), slotsRuns(), rosterRuns())
 }
