@@ -177,7 +177,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 
 	// 1. Build the components, in dependency order.
 	keys := protocol.Keyspace(o.prefix)
-	p.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
+	p.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), UnderSentinel: target.UnderSentinel(nodes), Keys: keys, Need: need,
 		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, BaseTimeout: o.baseTimeout,
 		ReplyTimeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{p}})
 	p.nodes = node.NewSet(nodes, p.voters, events)

@@ -68,8 +68,13 @@ func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct
 
 // checkMayAcquire returns an error if the pool must not take new locks now, however the nodes would
 // vote: after a fault of the local clock, which measures validity, or while clients with other
-// settings may hold locks.
+// settings may hold locks. WithOnce is also refused if the servers could forget its hold.
 func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
+	if spec.Once {
+		if err := p.voters.CheckOnce(); err != nil {
+			return usageError("%w", err)
+		}
+	}
 	if clockPause := p.voters.OwnClockPause(); clockPause > 0 {
 		err := p.explain.noQuorum(spec.Resources(), "")
 		err.explainForecast(p.voters.ForecastQuorum(nil))

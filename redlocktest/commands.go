@@ -197,7 +197,6 @@ func (e *engine) info() map[string]string {
 		"maxmemory_policy":         "noeviction",
 		"loading":                  "0",
 		"rdb_last_bgsave_status":   "ok",
-		"aof_enabled":              "0",
 		"total_commands_processed": fmt.Sprint(e.node.Requests("")),
 		"evicted_keys":             "0",
 		"cluster_enabled":          "0",

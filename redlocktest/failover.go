@@ -25,8 +25,8 @@ import (
 // it was frozen, it stays frozen until [Node.Thaw]. All other methods of Node are about the new
 // master. Only faults count for both.
 //
-// No replica acknowledges the old master's writes. If [Node.SetReplicas] says that writes need
-// replicas, pools stop counting it within WithFailover.
+// No replica acknowledges the old master's writes. Pools stop counting it within WithFailover if
+// [Node.SetReplicas] says that writes need replicas, or has given a pool's only node a replica.
 //
 // A stopped node has lost its data, so Failover needs a snapshot from before. The next Failover,
 // Stop or Restart of the node stops the old master.
@@ -160,7 +160,7 @@ func (s *stream) info(connected string) string {
 	var text strings.Builder
 	n, _ := strconv.Atoi(connected)
 	for i := range n {
-		fmt.Fprintf(&text, "slave%d:ip=127.0.0.1,port=0,state=online,offset=%d,lag=0\r\n", i, s.acknowledged)
+		fmt.Fprintf(&text, "slave%d:ip=127.0.0.1,port=6379,state=online,offset=%d,lag=0\r\n", i, s.acknowledged)
 	}
 	fmt.Fprintf(&text, "master_repl_offset:%d\r\n", s.offset)
 	return text.String()

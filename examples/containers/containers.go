@@ -117,7 +117,8 @@ func (s *Servers) add(host string) *redis.Client {
 	ctx, cancel := context.WithTimeout(s.ctx, patience/2)
 	defer cancel()
 	c, err := testcontainers.Run(ctx, cmp.Or(os.Getenv("REDLOCK_TEST_IMAGE"), "redis:7.4-alpine"),
-		testcontainers.WithCmd("redis-server", "--save", "", "--protected-mode", "no"),
+		testcontainers.WithCmd("redis-server", "--save", "", "--protected-mode", "no", "--appendonly", "yes", "--dir", "/aof"),
+		testcontainers.WithTmpfs(map[string]string{"/aof": "mode=1777"}), // WithOnce needs the AOF, and Restart loses it
 		testcontainers.WithExposedPorts("6379/tcp"),
 		testcontainers.WithHostConfigModifier(func(config *container.HostConfig) {
 			if host == "localhost" || host == "127.0.0.1" {

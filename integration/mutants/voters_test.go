@@ -87,7 +87,7 @@ var voterMutants = []mutant{
 		one("internal/voters/serverinfo/replicas.go", "append(asked, probe.Began)", "append(asked, probes[len(probes)-1].Began)"),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
 	{"no master needs a replica lease",
-		one(replicaProbes, "&& s.Replicas.Required && s.Fault == nil", "&& s.Replicas.Required && false"),
+		one(replicaProbes, "s.Followed) && s.Fault == nil", "s.Followed) && false"),
 		check{locktest, "TestAnOldMasterThatWakesWithoutLagHasNoVote", "two owners"}},
 	{"an acknowledgement from before the probe counts",
 		one("internal/voters/serverinfo/replicas.go", "each.Offset > probe.Offset", "each.Offset >= probe.Offset"),

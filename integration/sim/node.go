@@ -47,7 +47,10 @@ func newNode(w *world, i int) *node {
 		}
 	}
 	if w.plan.Bounded {
-		n.Info["connected_slaves"], n.Info["min_slaves_good_slaves"] = "2", "2"
+		n.Info["connected_slaves"] = "2"
+	}
+	if w.plan.Bounded && !w.plan.Stock {
+		n.Info["min_slaves_good_slaves"] = "2"
 	}
 	if i < w.plan.Nodes && !w.plan.BestEffort {
 		n.Clear() // nothing is held yet

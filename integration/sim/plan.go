@@ -30,7 +30,10 @@ type plan struct {
 	Failover  time.Duration // for how long an old master may go on; 0: the nodes have no replicas
 	// Bounded means that the masters have min-replicas-to-write, so clients can tell an old one,
 	// however long it goes on.
-	Bounded    bool
+	Bounded bool
+	// Stock means that the only node has replicas without that setting, and clients can tell all the
+	// same. It needs Bounded.
+	Stock      bool
 	Clocks     time.Duration // by how much the nodes' clocks are wrong, at most
 	Wall       time.Duration // by how much the first client's wall clock is wrong
 	Tick       time.Duration // of the clocks of every other machine, from the first on; 0: none ticks
@@ -144,6 +147,7 @@ func drawPlan(seed uint64) plan {
 		p.Reads, p.HandsOver = r.IntN(2) == 0, r.IntN(3) == 0
 		// No setting of the servers keeps a shorter F.
 		p.Bounded = p.Failover >= 3*time.Second && r.IntN(3) > 0
+		p.Stock = p.Bounded && p.Nodes == 1 && seed%2 == 0
 		if r.IntN(4) == 0 || p.Class == clocks && r.IntN(2) == 0 {
 			p.Delay = between(r, p.Delay, p.farthest())
 		}

@@ -18,6 +18,30 @@ var sentinelScenarios = []*scenario{
 	{"virtual-ip", amnesia, unboundedMaster, virtualIP},
 	{"stale-sentinel", amnesia, unboundedMaster, staleSentinel},
 	{"replaced-client", amnesia, unboundedMaster, replacedClient},
+	{"stock-partition", amnesia, stockMaster, stockPartition},
+}
+
+// stockMaster is a single node with replicas, and without min-replicas-to-write.
+func stockMaster(p *plan, _ *rand.Rand) { p.Nodes, p.Bounded, p.Stock = 1, true, true }
+
+// stockPartition leaves the old master with the rival, whose process may begin only then. By the
+// time its successor grants a lock, the old master may list no replica any more.
+func stockPartition(s *stage) {
+	n := s.nodes[0]
+	s.visit(pick(s.r, s.clients))
+	keys, fields := n.Snapshot()
+	old := n.promote(replica{keys: keys, fields: fields})
+	defer n.retire(old, false)
+	s.rival.links[0].old.Store(old)
+	s.hold(s.holder, exclusive(), func(*hold) {
+		if server := old.server(); s.r.IntN(3) > 0 {
+			server.Do(func() { server.Info = map[string]string{"connected_slaves": "0"} })
+		}
+		if s.r.IntN(2) == 0 {
+			s.rival.begin()
+		}
+		s.challenge(s.rival)
+	})
 }
 
 // unboundedMaster is a single node without min-replicas-to-write.

@@ -121,16 +121,20 @@
 //   - A job's hold is as long as its period: each period runs once
 //     (TestAHoldAsLongAsThePeriodRunsEachPeriod).
 //   - A job with WithOnce crashes: no host repeats it (TestAJobRunsOnceHoweverItEnds).
+//   - A restart would forget the hold of WithOnce: the call is refused
+//     (TestWithOnceNeedsAMajorityThatKeepsItsKeys).
+//   - The only master is cut off, and lacks min-replicas-to-write: it counts for F at most
+//     (TestAStockMasterThatIsCutOffCountsForFAtMost).
 //   - A logger or observer panics: a warning
 //     (TestAPanicOfAnObserverOrLoggerIsToldOnceAndHarmsNobody).
 //   - redlock run is killed: the job is killed (TestTheWholeJobAndNothingElseEnds).
 //   - redlock run --once is killed or cut off: no host repeats the job
 //     (TestOnceSurvivesEveryEndOfRedlock).
-//   - A worker gets TERM during a task: the task ends, with --single-child
-//     (TestWithSingleChildATaskOutlastsTerm).
+//   - redlock gets TERM while a worker has a task: the task finishes
+//     (TestByDefaultOnlyIntReachesTheWorkers).
 //   - A reload signal goes to lead on all hosts: only the leader's command gets it
 //     (TestAReloadSignalOnAllHostsHarmsNothing).
-//   - A run hangs, and later ones have -E 0: a warning (TestASkippedRunWarnsOfAnOverdueHolder).
+//   - A run hangs, and later ones have -E 0: 117 (TestASkippedRunFailsIfTheHolderIsOverdue).
 //   - Restarts of five real nodes in turn, without a pause: no held lock is lost
 //     (TestAnUnpacedRollingRestartLosesNoLock).
 package locktest

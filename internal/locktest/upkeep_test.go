@@ -99,7 +99,7 @@ func TestUpkeepIsBoundedWhateverTheSizeOfTheFleet(t *testing.T) {
 		"best effort":            {false, "0", 65, 6},
 		"best effort, a replica": {false, "1", 100, 6},
 		"guarded":                {true, "0", 95, 11},
-		"guarded, a replica":     {true, "1", 95, 11},
+		"guarded, a replica":     {true, "1", 245, 11}, // it is probed,
 	}
 	for role, more := range map[string]int{"idle": 0, "holding": 15, "standby": 125} {
 		t.Run(role, func(t *testing.T) {

@@ -69,7 +69,7 @@ func (s StoredResyncs) Write(key string) redis.Cmder {
 // The stored time moves in steps of at least a second, so that a large fleet writes little. It
 // moves back only if it lies in the future.
 func (r Resyncs) Update(s StoredResyncs, now time.Time, age time.Duration) StoredResyncs {
-	text := func(n int64) string { return strconv.FormatInt(n, 10) + runInfix + r.Process }
+	text := func(n int64) string { return formatNumberOf(n, r.Process) }
 	next := StoredResyncs{fullResyncsField: text(r.Full), deniedResyncsField: text(r.Denied)}
 	if stored := r.Followed(s); !now.IsZero() && (now.Add(-age).Sub(stored) >= time.Second || stored.After(now)) {
 		next[followedField] = text(now.Add(-age).UnixMilli())
@@ -111,10 +111,14 @@ func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	return min(r.Full-full, r.Denied-denied)
 }
 
-// parseField reads a field. It returns 0 and false if that is missing, damaged or about another
-// process.
-func (r Resyncs) parseField(field string) (n int64, ok bool) {
-	text, ok := strings.CutSuffix(field, runInfix+r.Process)
+func (r Resyncs) parseField(field string) (n int64, ok bool) { return parseNumberOf(field, r.Process) }
+
+func formatNumberOf(n int64, owner string) string { return strconv.FormatInt(n, 10) + runInfix + owner }
+
+// parseNumberOf reads a field that is about a process or a run. It returns 0 and false if the field
+// is missing, damaged or about another one.
+func parseNumberOf(field, owner string) (n int64, ok bool) {
+	text, ok := strings.CutSuffix(field, runInfix+owner)
 	n, err := strconv.ParseInt(text, 10, 64)
 	if !ok || err != nil || n < 0 {
 		return 0, false

@@ -52,18 +52,32 @@ func readField(key, field string) *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "hget", key, field)
 }
 
-// ReadMarker returns a command that reads the marker as the lock script does for a pool without a
-// guard, with the same ACL permission.
-func ReadMarker(key string) redis.Cmder {
-	return redis.NewStringSliceCmd(context.Background(), "hmget", key, MarkerField, GuardField)
+func readFields(key, first, second string) *redis.SliceCmd {
+	return redis.NewSliceCmd(context.Background(), "hmget", key, first, second)
 }
 
-// ParseState reads the replies to ReadState, or that to ReadMarker. It returns an error if the
-// marker cannot be read.
+// valuesOf returns the values in a reply to readField or readFields; "" for one that it lacks.
+func valuesOf(reply redis.Cmder) (values [2]string) {
+	switch reply := reply.(type) {
+	case *redis.StringCmd:
+		values[0] = reply.Val()
+	case *redis.SliceCmd:
+		for i := range min(len(values), len(reply.Val())) {
+			values[i], _ = reply.Val()[i].(string)
+		}
+	}
+	return values
+}
+
+// ReadMarker returns a command that reads the marker as the lock script does for a pool without a
+// guard, with the same ACL permission.
+func ReadMarker(key string) redis.Cmder { return readFields(key, MarkerField, GuardField) }
+
+// ParseState reads the replies to ReadState or ReadStateAndFollowing, or that to ReadMarker. It
+// returns an error if the marker cannot be read.
 func ParseState(replies []redis.Cmder) (State, error) {
-	if fields, ok := replies[0].(*redis.StringSliceCmd); ok {
-		var values [2]string
-		copy(values[:], fields.Val())
+	if fields, ok := replies[0].(*redis.SliceCmd); ok {
+		values := valuesOf(fields)
 		if s := (State{Marker: Marker(values[0]), Guard: GuardUse(values[1])}); !s.IsTentative() {
 			return State{Marker: s.Marker}, fields.Err()
 		}
@@ -81,7 +95,7 @@ func ParseState(replies []redis.Cmder) (State, error) {
 	if marker == "" && err != nil { // it must not pass for a new server
 		return State{}, err
 	}
-	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val(), Guard: guard}, nil
+	return State{Marker: Marker(marker), Roster: roster, note: valuesOf(replies[1])[0], Guard: guard}, nil
 }
 
 // Note is what a marker has no room for. It counts only for the marker that it names:

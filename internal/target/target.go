@@ -24,6 +24,8 @@ type Target struct {
 	Name     string        // for messages: it tells the nodes apart, and has no credentials
 	Identity string        // equal for the nodes of two pools that use the same client or address
 	Slot     protocol.Slot // of a hash slot
+	// UnderSentinel says that Sentinels name its master.
+	UnderSentinel bool
 	dial.Route
 }
 
@@ -59,9 +61,10 @@ func ofClient(c goredis.Client) (t Target, err error) {
 	case c.Cluster != nil:
 		t, err = ofCluster(c.Cluster)
 	case c.Server.Addr == sentinel.FailoverAddr:
-		t.Options = sentinel.OfClient(c.Server)
+		t.Options, t.UnderSentinel = sentinel.OfClient(c.Server), true
 	default:
 		t.Options = withSafeAddr(c.Server)
+		_, t.UnderSentinel = sentinel.MasterName(t.Options)
 	}
 	t.Identity = fmt.Sprintf("%p %p", c.Server, c.Cluster)
 	return t, err
@@ -88,7 +91,7 @@ func FromURLs(nodes []URL, prefix string, votes int) (all []Target, err error) {
 		case n.Cluster != nil:
 			t, err = ofCluster(n.Cluster)
 		case n.Sentinel != nil:
-			t.Options = withDefaults(sentinel.Options(n.Sentinel))
+			t.Options, t.UnderSentinel = withDefaults(sentinel.Options(n.Sentinel)), true
 		default:
 			t.Options = withDefaults(n.Server)
 		}
@@ -173,4 +176,12 @@ func AsClients(nodes []Target) (clients []redis.UniversalClient) {
 type given struct {
 	redis.UniversalClient
 	Target
+}
+
+// UnderSentinel returns, by node, whether Sentinels name its master.
+func UnderSentinel(nodes []Target) (under []bool) {
+	for _, t := range nodes {
+		under = append(under, t.UnderSentinel)
+	}
+	return under
 }

@@ -73,9 +73,7 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	if f.server.Fault == nil { // a fault may say the same
 		f.Advise(f.MemoryAdvice())
 	}
-	if vs.Guard > 0 {
-		f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
-	}
+	f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
 	return f
 }
 
@@ -83,13 +81,13 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 // checks that the master's min-replicas settings fit the failover time, provided that our user may
 // read them.
 func (f *Finding) examineReplicas(c Exchanger, prober replicaProber, failover time.Duration) {
-	prober.replicas = f.server.Replicas
+	prober.setServer(f.inspectionResult, prober.cfg.Now())
 	prober.probeUntilAcked(c)
 	f.Advise(prober.noWait)
 	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
 	if fault := prober.fault(); fault != nil {
 		f.fault = cmp.Or(f.fault, fault)
-	} else if c.ExchangeBlocking(0, config) {
+	} else if !f.server.Followed && c.ExchangeBlocking(0, config) {
 		f.Advice = append(f.Advice, prober.replicas.AdviceOnConfig(config.Val(), failover)...)
 	}
 }
@@ -144,4 +142,5 @@ func (vs *Voters) Judge(findings []*Finding) {
 		}
 		f.Advise(vs.cfg.sharedMasterAdvice(i, func(j int) string { return dry.table.nodes[j].process }))
 	}
+	vs.cfg.adviseOnHolds(findings)
 }

@@ -62,9 +62,12 @@ type replicaProber struct {
 	// term is renewed by each probe that enough replicas have acknowledged.
 	term     roster.WitnessTerm
 	replicas serverinfo.Replicas // as an inspection or a probe has last shown them
+	// followedRun is the master's run if it lacks min-replicas-to-write (failover_following.go), and
+	// otherwise empty.
+	followedRun protocol.Run
 
 	failback bool // see takeFailback
-	// resyncs are the counts that the server should store; nil if it has them, or the term is over.
+	// resyncs are the counts or the record that the server should store; nil if there is no news.
 	resyncs protocol.StoredResyncs
 
 	nextAt clock.Mono // when the next probe is due
@@ -86,9 +89,9 @@ type ackWait struct {
 }
 
 // needsReplicaProbes returns whether a server counts only while its replicas follow it. That
-// applies to a master with min-replicas-to-write: one without is meant to go on alone.
+// applies to a master with min-replicas-to-write, and to an only node that has had a replica.
 func (cfg *config) needsReplicaProbes(s serverinfo.Server) bool {
-	return cfg.Guard > 0 && cfg.Failover > 0 && s.Replicas.Required && s.Fault == nil
+	return cfg.Guard > 0 && cfg.Failover > 0 && (s.Replicas.Required || s.Followed) && s.Fault == nil
 }
 
 // replicaTerm returns for how long an acknowledged probe counts: F, but at least 3 s. No
@@ -129,6 +132,8 @@ func (p *replicaProber) fault() error {
 		return nil
 	case p.replicas.Garbled:
 		return reason.Text("its INFO does not show the offset and lag of its replicas, so it may be an old master: connect to the server itself, not to a proxy")
+	case len(p.replicas.Online) == 0 && p.followedRun != "":
+		return p.desertedError()
 	case len(p.replicas.Online) == 0:
 		return reason.Text("min-replicas-to-write is set, but no replica is online (NOREPLICAS): one may have been promoted; check the replicas")
 	}
@@ -181,12 +186,12 @@ func (p *replicaProber) probe(c Exchanger) bool {
 	// acknowledge at once, and a second INFO shows the result. Only their offsets are evidence, not
 	// the reply to WAIT.
 	stored := protocol.ReadResyncs(p.stateKey()) // first, so that it is not newer than INFO
-	before, write := redis.NewStringCmd(ctx, "info"), p.probeWrite()
+	before, write := p.readInfo(), p.probeWrite()
 	cmds, after, blocks := []redis.Cmder{stored, before, write}, before, time.Duration(0)
 	var wait *redis.Cmd
 	if !p.acks.sentWait && p.noWait == nil && len(p.replicas.Online) > 0 && (p.acks.overdue || p.termLeft() <= 0) {
 		limit := max(time.Millisecond, p.cfg.BaseTimeout/4)
-		wait, after = redis.NewCmd(ctx, "wait", p.replicas.Needed(), limit.Milliseconds()), redis.NewStringCmd(ctx, "info")
+		wait, after = redis.NewCmd(ctx, "wait", p.replicas.Needed(), limit.Milliseconds()), p.readInfo()
 		cmds, blocks, p.acks.sentWait = append(cmds, wait, after), limit+waitSlack, true
 	}
 	now := redis.NewTimeCmd(ctx, "time") // last, so that it is not older than INFO
@@ -210,15 +215,21 @@ func (p *replicaProber) probe(c Exchanger) bool {
 	s, unbroken := serverinfo.ParseReplication(after.Val()), p.termLeft() > 0
 	p.replicas = s.Replicas
 	p.term.Renew(p.replicas.Witnesses(p.probes), p.replicas.Needed())
+	if p.followedRun != "" {
+		p.inheritTerm(protocol.ParseResyncs(stored), began, now.Val())
+	}
 	left := p.term.Left(p.cfg.replicaTerm(), began)
 	p.probes = slices.DeleteFunc(p.probes, func(old serverinfo.ReplicaProbe) bool {
 		// A probe is dropped if its acknowledgement would add nothing.
 		return p.cfg.replicaTerm()-clock.Elapsed(old.Began, began) <= left
 	})
 
-	// 3. If they follow the master, check that they have not followed another one in between.
-	p.resyncs = nil
-	if p.termLeft() > 0 {
+	// 3. Find out what the server should store. With min-replicas-to-write, also check that replicas
+	// which follow the master have not followed another one in between.
+	switch p.resyncs = nil; {
+	case p.followedRun != "":
+		p.resyncs = p.nextRecord(protocol.ParseResyncs(stored), now.Val())
+	case p.termLeft() > 0:
 		p.judgeResyncs(s.Resyncs, protocol.ParseResyncs(stored), now.Val(), unbroken)
 	}
 
@@ -247,6 +258,9 @@ func (p *replicaProber) judgeResyncs(r protocol.Resyncs, stored protocol.StoredR
 // until acksDue, and then twice a second.
 func (p *replicaProber) planNext(began clock.Instant) {
 	now, every := p.cfg.Clock.Mono(), min(p.cfg.replicaTerm()/probesPerTerm, longestProbePause)
+	if p.followedRun != "" {
+		every /= 2
+	}
 	switch ample := p.termLeft() >= 2*every; {
 	case ample: // enough for two regular probes
 		p.acks.overdue, p.acks.sentWait, p.nextAt = false, false, began.Mono.Add(every)
@@ -260,6 +274,14 @@ func (p *replicaProber) planNext(began clock.Instant) {
 	default:
 		p.nextAt = now.Add(ackEvery / 2)
 	}
+}
+
+// readInfo returns the INFO of a probe. Only judgeResyncs needs more than one section.
+func (p *replicaProber) readInfo() *redis.StringCmd {
+	if p.followedRun != "" {
+		return redis.NewStringCmd(context.Background(), "info", "replication")
+	}
+	return redis.NewStringCmd(context.Background(), "info")
 }
 
 // probeWrite returns a command that adds to the replication stream. PUBLISH stores nothing, and

@@ -16,7 +16,6 @@ import (
 func (v *Voter) probeReplicas(c Conn) bool {
 	prober := &v.prober
 	if !v.cfg.needsReplicaProbes(v.server) {
-		prober.reset()
 		return true
 	}
 	// A probe is also due at once if the term has run out while our machine was suspended.

@@ -127,6 +127,9 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 		nonce, err := markDirectly(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
 			mark := protocol.Mark{Key: keys.State(), From: nonce, To: done}
+			if len(clients) == 1 && isFollowed(found[i].server, nil) { // no pool may come before a partition
+				mark.Counters = protocol.Following{Run: run}.Fields()
+			}
 			if rosters != nil {
 				mark.Roster = protocol.Swap{From: nonce.Roster, To: rosters[i].String()}
 			}

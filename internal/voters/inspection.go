@@ -36,6 +36,8 @@ func (cfg *config) inspectionCommands(i int, k alreadyKnown) []redis.Cmder {
 	ctx, state := context.Background(), cfg.KeysOf(i).State()
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "info")}
 	switch {
+	case cfg.watchesFollowing():
+		cmds = append(cmds, protocol.ReadStateAndFollowing(state)...)
 	case cfg.Guard > 0:
 		// Without a guard, only the lock script looks at the marker.
 		cmds = append(cmds, protocol.ReadState(state)...)
@@ -87,8 +89,12 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	info, err := inspection[0].(*redis.StringCmd).Result()
 	got := inspectionResult{extent: readServer, server: serverinfo.Parse(info, slot, cfg.EvictionAllowed)}
 	switch {
+	case cfg.Guard == 0 && got.server.Misuse == serverinfo.WritableReplica:
+		// It gives two owners without any fault. It may also be a master that has just been replaced.
+		got.server.Fault = serverinfo.WritableReplica
+		got.fault, got.redial = got.server.Fault, true
 	case cfg.Guard == 0 && got.server.Fault != serverinfo.Garnet:
-		// Without a guard, every kind of server but Garnet votes, even one without INFO.
+		// Without a guard, every other kind of server but Garnet votes, even one without INFO.
 		got.server.Fault = nil
 	case reason.IsForbidden(err):
 		return inspectionResult{fault: reason.Text("may not call INFO: grant its user +info, or use WithBestEffort, where a restart can give two owners")}
@@ -116,7 +122,14 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 		got.fault = got.server.SilentReplicas(cfg.Failover)
 		got.redial = got.fault != nil // its name may lead to the successor
 	}
-	return got.withState(stored, err)
+
+	// 4. Whether the only node needs its replicas' word. That depends on its run, which the marker may
+	// correct.
+	got = got.withState(stored, err)
+	if cfg.watchesFollowing() && isFollowed(got.server, protocol.FollowingIn(inspection[1:])) {
+		got.server.Followed, got.server.Replicated = true, true
+	}
+	return got
 }
 
 // withState adds the result of protocol.ParseState: the stored marker, or the fault that it cannot
@@ -143,14 +156,10 @@ func refusalError(what string, err error) error {
 }
 
 // adviceFor returns what an operator should change about a server that votes. A pool without a
-// guard promises nothing about failovers, and warns only of what gives two owners without any fault.
-// It meets a read-only replica in each ordinary failover.
+// guard promises nothing about failovers.
 func (cfg *config) adviceFor(s serverinfo.Server) []error {
-	switch {
-	case cfg.Guard > 0:
-		return s.Advice(cfg.Failover)
-	case s.Misuse == serverinfo.WritableReplica:
-		return []error{s.Misuse}
+	if cfg.Guard == 0 {
+		return nil
 	}
-	return nil
+	return s.Advice(cfg.Failover, cfg.watchesFollowing())
 }

@@ -31,6 +31,7 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 	}
 	if got.extent >= readServer {
 		v.setServer(got.server)
+		v.prober.setServer(got, asked)
 	}
 
 	// 3. Its cluster. A slot is inspected more often, because a migration does not change the
@@ -69,8 +70,8 @@ func (v *Voter) setServer(s serverinfo.Server) {
 		v.seat.forget()
 		v.prober.reset()
 	}
-	v.prober.replicas = s.Replicas
 	v.gate.update(v.node, func(n *nodeEntry) {
+		n.forgetsHolds = v.cfg.forgetsHolds(v.node, s)
 		if n.run, n.process = s.Run, s.Process; newRun {
 			n.markerInvalid = false
 			v.clocks.newRunLocked(v.node)

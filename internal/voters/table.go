@@ -42,6 +42,8 @@ type nodeEntry struct {
 	run     protocol.Run // of the server that its connection leads to
 	process string       // the same server's run_id, and for a slot its tag; "" if unknown
 
+	forgetsHolds bool // one restart of that server can end a minimum hold, see persistence.go
+
 	// markerInvalid says that the server may have lost keys within its run, which its marker does
 	// not show: by a wrong clock, a fail-back or a migration. Its Voter has to replace the marker
 	// by a new nonce, which takes the vote away for all clients.

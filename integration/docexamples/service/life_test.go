@@ -138,7 +138,8 @@ func newDeployment(t *testing.T) *deployment {
 	t.Cleanup(func() { assert.NoError(t, postgres.Close()) })
 	database := postgres.Postgres(t)
 	d := &deployment{postgres: postgres, db: database.Open(t), dsn: database.DSN(), version: oneServer, command: filepath.Join(t.TempDir(), "redlock"),
-		World: harness.NewWorld(t, harness.Standalone{Timing: harness.Defaults, Nodes: 3, Fresh: true}, harness.WithSeed(seed))}
+		World: harness.NewWorld(t, harness.Standalone{Timing: harness.Defaults, Nodes: 3, Fresh: true,
+			Options: []servers.Option{servers.WithAOF()}}, harness.WithSeed(seed))}
 	createTables(t, d.db)
 	out, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-ldflags=-s -w", "-o", d.command, "./cmd/redlock").CombinedOutput()
 	require.NoError(t, err, "%s", out)

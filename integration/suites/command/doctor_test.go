@@ -148,7 +148,7 @@ func TestGrantingWhatDoctorNamesMakesLocksWork(t *testing.T) {
 	} {
 		for mode, guard := range map[string]time.Duration{"best effort": 0, "guarded": cli.DefaultGuard} {
 			t.Run(name+"/"+mode, func(t *testing.T) {
-				s := servers.Start(t, 1).Server(0)
+				s := servers.Start(t, 1, servers.WithAOF()).Server(0)
 				if s.RedisVersion() < 602 {
 					servers.Differs(t, "ACLs have no channel permissions")
 				}

@@ -66,7 +66,7 @@ func TestAnOrdinaryEventKeepsTheBooksRight(t *testing.T) {
 
 // startNodes returns the URLs of three servers, as `redlock init` leaves them.
 func startNodes(t *testing.T) []string {
-	set := servers.Start(t, 3)
+	set := servers.Start(t, 3, servers.WithAOF())
 	require.NoError(t, voters.Init(t.Context(), set.Clients(), "lock:"))
 	return set.URLs()
 }

@@ -140,7 +140,7 @@ func TestADrillLeavesAnIdleServiceItsVotes(t *testing.T) {
 	}
 }
 
-// The master has no min-replicas-to-write, so its failover passes, and yet is not safe.
+// The master has no AOF, so its failover passes, and yet it is not fit for every job.
 func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testing.T) {
 	t.Parallel()
 	processes := servers.WithProvider(servers.NeedsProcesses(t))
@@ -163,7 +163,7 @@ func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testi
 		"--failover-cmd", "redis-cli -u redis://"+sentinel+" sentinel failover locks")
 	r.RequireExit(cli.ExitOK)
 	s.requireVotes()
-	files.requireBesideTheVerdict(r, "nothing stops an old master that is cut off", "your services need every node", pair.Server(0).Addr())
+	files.requireBesideTheVerdict(r, "it has no AOF", "your services need every node", pair.Server(0).Addr())
 	require.Equal(t, masters{OldMaster: pair.Server(0).Addr(), NewMaster: pair.Server(1).Addr(), OldMasterState: "running"},
 		files.accounts()[0].Faults[0].masters)
 	require.NotContains(t, clitest.ReadFile(t, files.page), "five")

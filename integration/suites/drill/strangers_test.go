@@ -73,7 +73,7 @@ func TestADrillWritesNothingUnderThePrefixOfOtherServices(t *testing.T) {
 			files.requireBesideTheVerdict(r, c.says)
 			beforehand, _, _ := strings.Cut(oneLine(r.Stdout.String()), "1 of 1: one-node")
 			require.Contains(t, beforehand, c.says)
-			require.NotRegexp(t, "grant it|no AOF", r.Stdout.String())
+			require.NotRegexp(t, "grant it|most servers have no AOF", r.Stdout.String())
 			require.Equal(t, c.guard == 0, strings.Contains(beforehand, "a drill of a minority can stop their locks"))
 			if c.ofDrill < c.ofService {
 				require.Contains(t, beforehand, "pauses for 5s between two faults; their restart delay is 5s")

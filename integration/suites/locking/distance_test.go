@@ -78,7 +78,7 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 			_, err = p.rival.Lock(ctx, "b")
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			scenario.RequireLost(t, l.Unlock(bg), redlock.LossRevoked)
-			Eventually(t, "b is free", func() error { _, err := p.rival.TryLock(bg, "b"); return err })
+			Eventually(t, "b is free", func() error { return Unlocked(p.rival.TryLock(bg, "b")) })
 		},
 		"a string outlives an adopter that is cut off": func(t *testing.T, _ *Rig, p distantPool) {
 			text, err := MustLock(t, p.rival).Handoff(bg, time.Minute)
@@ -164,7 +164,7 @@ func TestDistantServersThatAllRestartKeepEveryKindOfLock(t *testing.T) {
 // A job on distant servers has every option for the wait and the work. Its pool is new, its caller
 // hangs up, and it reaches its time limit.
 func TestAJobWithAllOptionsRunsOnceOnDistantServers(t *testing.T) {
-	r := NewRig(t, Timed)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Timed)
 	const once, limit, grace = 22 * time.Hour, 4 * time.Second, 3 * time.Second
 	proxies, urls := r.BehindProxies()
 	rival := r.WarmPoolOf(urls)

@@ -91,7 +91,7 @@ var mistakes = []mistake{
 	{name: "a replica", cause: replica, unaffected: "list", make: func(t *testing.T) (setup, func() setup) {
 		return nodes(startReplica(t, start(t), "yes").URL()), use(start(t).URL())
 	}},
-	{name: "a master and its writable replicas", cause: replica, warns: "best-effort", unaffected: "list|best-effort ready",
+	{name: "a master and its writable replicas", cause: replica, unaffected: "list",
 		make: func(t *testing.T) (setup, func() setup) {
 			master := start(t)
 			return nodes(master.URL(), startReplica(t, master, "no").URL(), startReplica(t, master, "no").URL()),
@@ -122,7 +122,7 @@ func nodes(urls ...string) setup { return setup{urls: urls} }
 func use(urls ...string) func() setup { return func() setup { return nodes(urls...) } }
 
 func start(t *testing.T, opts ...servers.Option) *servers.Server {
-	return servers.Start(t, 1, append(opts, servers.WithProvider(servers.Processes))...).Server(0)
+	return servers.Start(t, 1, append(opts, servers.WithProvider(servers.Processes), servers.WithAOF())...).Server(0)
 }
 
 func do(t *testing.T, s *servers.Server, command ...any) {
@@ -132,7 +132,7 @@ func do(t *testing.T, s *servers.Server, command ...any) {
 // startTLS returns the right set-up for a new server with TLS and a password.
 func startTLS(t *testing.T, args ...string) setup {
 	cert := servers.NewCertificate(t)
-	_, addr := servers.StartTLS(t, cert, servers.WithPassword(password), servers.WithArgs(args...))
+	_, addr := servers.StartTLS(t, cert, servers.WithAOF(), servers.WithPassword(password), servers.WithArgs(args...))
 	return setup{urls: []string{"rediss://:" + password + "@" + addr}, tls: cli.TLSFiles{CACert: cert.File, Cert: cert.File, Key: cert.KeyFile}}
 }
 
@@ -171,7 +171,7 @@ func withSentinel(url string) func(*testing.T) (setup, func() setup) {
 // clusterServer names a cluster by a server that does not have the slot of {lock}.
 func clusterServer(tag string) func(*testing.T) (setup, func() setup) {
 	return func(t *testing.T) (setup, func() setup) {
-		c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3}, servers.WithArgs("--cluster-require-full-coverage", "no"))
+		c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3}, servers.WithAOF(), servers.WithArgs("--cluster-require-full-coverage", "no"))
 		return setup{urls: c.Addrs()[:1], tag: tag}, use(c.URL(0))
 	}
 }

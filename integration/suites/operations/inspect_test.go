@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
@@ -151,7 +152,7 @@ func TestAHolderIsNotToldThatItWasRevokedWhenAnotherWas(t *testing.T) {
 }
 
 func TestCheckSaysWhichNodesVoteAndWhyNot(t *testing.T) {
-	r := NewRig(t)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()})
 	r.Init()
 	guarded := redlock.WithRestartGuard(30 * time.Second)
 	user, p := r.Pool(guarded), r.Pool(guarded)
@@ -180,7 +181,7 @@ func TestCheckSaysWhichNodesVoteAndWhyNot(t *testing.T) {
 }
 
 func TestCheckNamesTheRightsThatAreMissing(t *testing.T) {
-	r := NewRig(t, Processes)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Processes)
 	urls := r.LeastUser(LeastCommands)
 	p := r.PoolOf(urls)
 	l := MustLock(t, p)

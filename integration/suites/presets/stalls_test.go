@@ -30,7 +30,7 @@ func TestAStallThatMeetsAnyKindOfCallCausesNoFalseRefusal(t *testing.T) {
 			t.Parallel()
 			workload := &harness.Everyday{Command: command(t), BestEffort: name == "best effort"}
 			site := harness.Standalone{Timing: harness.Defaults, Nodes: nodes, Fresh: workload.BestEffort, Provider: servers.NeedsProcesses(t),
-				Options: []servers.Option{harness.WithAccount()}}.Start(t)
+				Options: []servers.Option{harness.WithAccount(), servers.WithAOF()}}.Start(t)
 			wire := newTripwire(t, site)
 			var steps []harness.Step
 			for _, d := range []time.Duration{280 * ms, 330 * ms, 400 * ms} {

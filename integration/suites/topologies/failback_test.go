@@ -114,8 +114,7 @@ func openOn(t *testing.T, s *servers.Server, opts ...redlock.Option) *redlock.Po
 func tryOnce(t *testing.T, s *servers.Server, opts ...redlock.Option) error {
 	p := openOn(t, s, opts...)
 	defer p.Close()
-	_, err := p.TryLock(t.Context(), "a")
-	return err
+	return rig.Unlocked(p.TryLock(t.Context(), "a"))
 }
 
 func backUp(t *testing.T, s *servers.Server) {

@@ -46,6 +46,7 @@ func TestFencesRiseOverARunWithASlowClockAndALossOfData(t *testing.T) {
 		l := MustLock(t, p)
 		require.Greater(t, l.Fence(), last)
 		last = l.Fence()
+		require.NoError(t, l.Unlock(bg))
 		require.NoError(t, p.Close())
 	}
 	visit()

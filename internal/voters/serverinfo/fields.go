@@ -12,7 +12,7 @@ type fields struct {
 	runID, replID2, role, readOnly        string
 	version, garnetVersion                string
 	redisMode, serverMode, clusterEnabled string
-	maxMemory, evictionPolicy             string
+	maxMemory, evictionPolicy, aofEnabled string
 
 	replicas, goodReplicas, offset string
 	fullSyncs, deniedSyncs         string
@@ -64,6 +64,8 @@ func (f *fields) set(name, value string) {
 		f.maxMemory = value
 	case "maxmemory_policy":
 		f.evictionPolicy = value
+	case "aof_enabled":
+		f.aofEnabled = value
 	case "connected_slaves":
 		f.replicas = value
 	case "min_slaves_good_slaves":

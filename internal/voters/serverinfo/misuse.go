@@ -9,7 +9,8 @@ import (
 )
 
 // Misuse says that a node's address leads to the wrong kind of server; it is empty if not. Best
-// effort lets such a server vote, but keeps this verdict for its advice and its errors.
+// effort lets such a server vote, except a writable replica, but keeps this verdict for its advice
+// and its errors.
 type Misuse string
 
 // The kinds of Misuse.
@@ -26,7 +27,7 @@ func (m Misuse) Error() string { return string(m) }
 // there is nothing to add.
 func (m Misuse) Advice(noVote error) error {
 	switch {
-	case m == "", m == ClusterServer && noVote != nil:
+	case m == "", m == noVote, m == ClusterServer && noVote != nil:
 		return nil
 	case m == ClusterServer:
 		return reason.Text(m + ". That changes the keys, so if locks are in use, see docs/operations.md#moving-without-stopping")

@@ -17,8 +17,10 @@ type Replicas struct {
 	Good      int64     // those that count for min-replicas-to-write
 	Offset    int64     // the end of the master's replication stream
 	Online    []Replica // those that have the data, and follow the stream
-	copying   int64     // those that are getting the data
-	Garbled   bool      // a field that we need is missing or unreadable
+	// Promotable says that one of Online is a server. A backup by redis-cli is listed, too, with port 0.
+	Promotable bool
+	copying    int64 // those that are getting the data
+	Garbled    bool  // a field that we need is missing or unreadable
 }
 
 // Replica is a row such as "ip=10.0.0.2,port=6379,state=online,offset=4711,lag=0". Valkey adds
@@ -60,6 +62,7 @@ func parseReplicas(f *fields) Replicas {
 			r.Garbled = true
 		default:
 			r.Online = append(r.Online, Replica{offset, time.Duration(lag) * time.Second})
+			r.Promotable = r.Promotable || rowField(row, "port") != "0"
 		}
 	}
 	return r
@@ -77,9 +80,13 @@ func (r Replicas) advised() int64 { return max(1, int64(len(r.Online))-1) }
 
 // Needed returns how many replicas must acknowledge a probe. INFO does not show
 // min-replicas-to-write, so we assume the advised value. But a master that accepts writes has none
-// above its number of good replicas.
+// above its number of good replicas. Without the setting, any replica will do: nobody has agreed to
+// stop the master for the death of some.
 func (r Replicas) Needed() int {
-	if r.Good == Unreadable {
+	switch {
+	case !r.Required:
+		return 1
+	case r.Good == Unreadable:
 		return int(r.advised())
 	}
 	return int(max(1, min(r.Good, r.advised())))

@@ -28,7 +28,11 @@ type Server struct {
 	// Sharded says that it is one of several masters of a cluster. INFO does not tell, so the
 	// caller sets it.
 	Sharded bool
-	major   int // of its Redis version; 0 if INFO does not say
+	// Followed says that it lacks min-replicas-to-write, but counts only while a replica follows it.
+	// The caller sets that, too.
+	Followed bool
+	NoAOF    bool // INFO says that it has no append-only file
+	major    int  // of its Redis version; 0 if INFO does not say
 }
 
 // NoPromotion is the master_replid2 of a server that was never promoted.
@@ -40,7 +44,7 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	// Without the clones, these strings would keep all of the text.
 	process, promoted := strings.Clone(f.runID), strings.Clone(f.replID2)
 	s := Server{Process: process, Promoted: promoted, NotMaster: f.role != "master"}
-	s.Clients = parseCount(f.clients)
+	s.Clients, s.NoAOF = parseCount(f.clients), f.aofEnabled == "0"
 	if process != "" {
 		s.Run, s.Process = protocol.NewRun(process, promoted), process+slot.Tag
 	}

@@ -72,7 +72,7 @@ func TestAdviceIsSafeToFollow(t *testing.T) {
 	const usual = 15 * time.Second
 	onRecordedServers(t, func(t *testing.T, info map[string]string) {
 		advice := func(text string, f time.Duration) error {
-			return errors.Join(Parse(text, protocol.Slot{}, false).Advice(f)...)
+			return errors.Join(Parse(text, protocol.Slot{}, false).Advice(f, false)...)
 		}
 		without := func(role, field string) string { return strings.Replace(info[role], field+":", "other:", 1) }
 		require.NoError(t, advice(info["alone"], usual))
