@@ -20,7 +20,7 @@
 // Run a daily job on only one of the hosts that start it. The lock stays for 20 hours, and the
 // other hosts exit with 0:
 //
-//	redlock run -E 0 --once 20h --max-hold 12h --wait-children daily-backup -- ./backup.sh
+//	redlock run -E 0 --once 20h --max-hold 12h daily-backup -- ./backup.sh
 //
 // # Commands
 //

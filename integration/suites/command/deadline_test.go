@@ -36,7 +36,7 @@ func freezeMajority(ns *redlocktest.Nodes) time.Time {
 
 func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "leader", "stubborn", "member"))
+	ns, ws, r := launchProbed(t, 5, underLock("k --single-child=false"+withShortTTL, "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	deadline := freezeMajority(ns)
 
@@ -108,7 +108,7 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 
 func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k --grace 3s", "probe", "leader", "stubborn", "member"))
+	ns, ws, r := launchProbed(t, 3, underLock("k --wait-children=false --grace 3s", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	awaitKey(t, ns.Node(0), "lock:k")
 	leader.exit(4)

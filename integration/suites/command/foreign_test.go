@@ -17,7 +17,7 @@ func TestAKeyThatNeverExpiresSilencesNoJob(t *testing.T) {
 	clitest.SetAll(ns, "lock:notify", "x", 0)
 	for _, flags := range []string{"--once 20h --max-hold 1h", "--min-hold 1h", "-n", "-n --shared", "-n --permits 1"} {
 		r := clitest.Launch(t, ns, underLock("-E 0 notify "+flags, "exit", "3"))
-		r.RequireExit(cli.ExitOK, "warning: the job was skipped", "without expiry", "redlock inspect")
+		r.RequireExit(cli.ExitHeld, "the job was skipped", "without expiry", "redlock inspect")
 		require.NotContains(t, r.Stderr.String(), "waiting")
 	}
 	clitest.Launch(t, ns, clitest.RunTrue("-n notify")).RequireExit(cli.ExitHeld, "redlock inspect")

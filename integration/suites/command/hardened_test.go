@@ -96,7 +96,7 @@ func TestDoctorLeavesTheDefaultUserAloneWithoutAnAOFOrThePermissionToAsk(t *test
 			t.Parallel()
 			s, nodesFile := hardened(t, "user default off", c.more, c.opts...)
 			out, errs := clitest.Execute(t, cli.ExitOK, "doctor", "--nodes-file", nodesFile)
-			require.NotContains(t, out, "advice")
+			require.NotContains(t, out, "default user")
 			require.Empty(t, errs)
 			require.Empty(t, s.Client().ACLLog(t.Context(), 10).Val(), "a refusal may raise a security alert")
 		})

@@ -83,7 +83,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				ns, ws := redlocktest.Start(t, 3), startProbes(t)
-				r := clitest.Launch(t, ns, shellJob(verb+" k --grace 100ms", "setsid $P daemon & (timeout 60 $P orphan stubborn &); exec $P command stubborn child"),
+				r := clitest.Launch(t, ns, shellJob(verb+" k --wait-children=false --grace 100ms", "setsid $P daemon & (timeout 60 $P orphan stubborn &); exec $P command stubborn child"),
 					withProbes(ws), execAfter("timeout 60 $P older & timeout 60 $P parent stubborn adopted &"), func(c *exec.Cmd) {
 						c.Stdout, c.Stderr, c.SysProcAttr = nil, nil, &syscall.SysProcAttr{Setpgid: true}
 					})
@@ -105,7 +105,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 
 func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, shellJob("run k --wait-children --grace 15s", "timeout 60 $P left stubborn & exec $P command"))
+	ns, ws, r := launchProbed(t, 3, shellJob("run k", "timeout 60 $P left stubborn & exec $P command"))
 	command, left := ws.pair("command")
 	command.exit(4)
 	rival := clitest.Launch(t, ns, underLock("-w 0.3 k", "exit", "0"))
@@ -196,7 +196,7 @@ func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
 func TestTheGroupEndsIfNobodyWaitsForItsDeadProcesses(t *testing.T) {
 	require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 	defer func() { require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)) }()
-	_, ws, r := launchProbed(t, 3, underLock("k --grace 100ms", "probe", "leader", "stubborn", "member"))
+	_, ws, r := launchProbed(t, 3, underLock("k --wait-children=false --grace 100ms", "probe", "leader", "stubborn", "member"))
 	leader, _ := ws.pair("leader")
 	leader.exit(4)
 	r.RequireExit(4)

@@ -5,6 +5,7 @@ package command
 import (
 	"context"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,8 +35,8 @@ func underLock(flags string, child ...string) []string {
 
 // shellJob builds redlock's arguments for a script, in which $P starts a probe. timeout in front of
 // it makes a process group.
-func shellJob(args, script string) []string {
-	return append(strings.Fields(args), "--", "sh", "-c", expandProbe(script), os.Args[0])
+func shellJob(args, script string, scriptArgs ...string) []string {
+	return slices.Concat(strings.Fields(args), []string{"--", "sh", "-c", expandProbe(script), os.Args[0]}, scriptArgs)
 }
 
 func expandProbe(script string) string {

@@ -5,12 +5,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -60,14 +63,40 @@ func TestTheBackgroundWorkOfAScriptFinishes(t *testing.T) {
 	}
 }
 
+func nameOf(w *probe) string { return fmt.Sprintf("%.15q (%d)", filepath.Base(os.Args[0]), w.pid) }
+
 func TestLeftoversThatOutlastTheGraceAreNamed(t *testing.T) {
-	forRunAndLead(t, func(t *testing.T, verb string) {
-		_, ws, r := launchProbed(t, 3, shellJob(verb+" k --grace 100ms", leaveOne))
-		command, left := ws.pair("command")
-		name := fmt.Sprintf("%.15q (%d)", filepath.Base(os.Args[0]), left.pid)
-		command.exit(0)
-		r.RequireExit(0, name, "give --wait-children")
-	})
+	t.Parallel()
+	for args, code := range map[string]int{"lead": 143, "lead --wait-children=false": 0, "run --wait-children=false": 0} {
+		t.Run(args, func(t *testing.T) {
+			t.Parallel()
+			_, ws, r := launchProbed(t, 3, shellJob(args+" k --grace 100ms", leaveOne))
+			left := exitCommand(t, ws, 0)
+			require.Equal(t, code, r.Code(), "the exit code after the cut")
+			require.Contains(t, r.Stderr.String(), nameOf(left))
+			require.Contains(t, r.Stderr.String(), "give --wait-children")
+		})
+	}
+}
+
+func TestAWaitForLeftoversIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	log, toLog := toLogFile(t)
+	ns, ws, r := launchProbed(t, 3, shellJob("run k"+withShortTTL, leaveOne), toLog)
+	left := exitCommand(t, ws, 0)
+	log.await(regexp.QuoteMeta(nameOf(left)))
+	moreRounds(t, ns.Node(0), 2)
+	left.exit(0)
+	r.RequireExit(0)
+	require.Equal(t, 1, strings.Count(log.text(), "\n"), log.text())
+}
+
+func TestAFilterOfTheOutputOutlastsACleanStop(t *testing.T) {
+	t.Parallel()
+	_, ws, r := launchProbed(t, 3, shellJob("run k", `mkfifo "$1"; { cat; sleep 0.05; } <"$1" & exec $P job >"$1"`, filepath.Join(t.TempDir(), "pipe")))
+	ws.next()
+	r.Signal(syscall.SIGTERM)
+	require.Zero(timing.Sensitive(t), r.Code(), "the filter was cut short")
 }
 
 func TestAwaitedChildrenKeepTheLock(t *testing.T) {
@@ -85,7 +114,7 @@ func TestAwaitedChildrenKeepTheLock(t *testing.T) {
 
 func TestAwaitedChildrenEndByTheDeadline(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 5, shellJob("run k --wait-children --single-child"+withShortTTL, leaveOne))
+	ns, ws, r := launchProbed(t, 5, shellJob("run k"+withShortTTL, leaveOne))
 	left := exitCommand(t, ws, 0)
 	requireEndedBy(t, freezeMajority(ns), left)
 	require.Equal(t, "terminated", <-left.said, "no TERM before KILL")
@@ -94,10 +123,10 @@ func TestAwaitedChildrenEndByTheDeadline(t *testing.T) {
 
 func TestMaxHoldEndsTheWaitForLeftovers(t *testing.T) {
 	t.Parallel()
-	for flags, code := range map[string]int{"--single-child": 0, "--wait-children": cli.ExitLost} {
+	for flags, code := range map[string]int{"run --wait-children=false": 0, "run": cli.ExitLost} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()
-			ns, ws, r := launchProbed(t, 3, shellJob("run k --min-hold 23h --max-hold 20s --grace 14s "+flags, leaveOne))
+			ns, ws, r := launchProbed(t, 3, shellJob(flags+" k --min-hold 23h --max-hold 20s --grace 14s", leaveOne))
 			left := exitCommand(t, ws, 0)
 			require.Equal(t, "terminated", clitest.Await(t, "TERM", left.said))
 			left.exit(0)
@@ -127,12 +156,12 @@ func TestAStopSignalEndsTheWaitForLeftovers(t *testing.T) {
 		signal syscall.Signal
 		code   int
 	}{
-		{"run", syscall.SIGTERM, 0},
-		{"run --single-child", syscall.SIGINT, 0},
-		{"run --wait-children", syscall.SIGINT, 130},
+		{"run --wait-children=false", syscall.SIGTERM, 0},
+		{"run", syscall.SIGTERM, 143},
+		{"run", syscall.SIGINT, 130},
 		{"run --wait-children --single-child", syscall.SIGHUP, 129},
-		{"run --wait-children --quiet", syscall.SIGQUIT, 131},
-		{"lead --wait-children --single-child", syscall.SIGTERM, 143},
+		{"run --quiet", syscall.SIGQUIT, 131},
+		{"lead", syscall.SIGTERM, 143},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			t.Parallel()
@@ -152,7 +181,7 @@ func TestAStopSignalEndsTheWaitForLeftovers(t *testing.T) {
 
 func TestACleanStopThatCutsAwaitedChildrenIsNoSuccess(t *testing.T) {
 	t.Parallel()
-	_, ws, r := launchProbed(t, 3, shellJob("run k --wait-children --single-child", `trap "exit 0" TERM; $P left & wait`))
+	_, ws, r := launchProbed(t, 3, shellJob("run k", `trap "exit 0" TERM; $P left & wait`))
 	ws.next()
 	r.Signal(syscall.SIGTERM)
 	r.RequireExit(cli.ExitSignal+int(syscall.SIGTERM), "told to stop")
@@ -170,7 +199,7 @@ func TestEnvWithAnArgumentInTheShebangTakesNoLock(t *testing.T) {
 func TestAfterCtrlCNoChildIsAwaited(t *testing.T) {
 	t.Parallel()
 	c, console := clitest.OnConsole(t)
-	_, ws, r := launchProbed(t, 3, shellJob("run k --wait-children", "$P left & wait"), console)
+	_, ws, r := launchProbed(t, 3, shellJob("run k", "$P left & wait"), console)
 	c.Foreground(parentOf(t, ws.next()))
 	c.Types("\x03")
 	r.RequireExit(cli.ExitInterrupted)
@@ -179,7 +208,7 @@ func TestAfterCtrlCNoChildIsAwaited(t *testing.T) {
 func TestCtrlZStopsRedlockWithAwaitedChildren(t *testing.T) {
 	t.Parallel()
 	c, console := clitest.OnConsole(t)
-	_, ws, r := launchProbed(t, 3, shellJob("run k --wait-children", leaveOne),
+	_, ws, r := launchProbed(t, 3, shellJob("run k", leaveOne),
 		clitest.InShell(`set -m; "$0" "$@"; echo "stopped with $?"; fg; echo "ended with $?"`), console)
 	left, redlock := exitOnConsole(t, ws, c)
 	c.Types("\x1a")
@@ -194,7 +223,7 @@ func TestCtrlZStopsRedlockWithAwaitedChildren(t *testing.T) {
 func TestAwaitedChildrenThatEndWithTheWatcherAreNoSuccess(t *testing.T) {
 	t.Parallel()
 	c, console := clitest.OnConsole(t)
-	_, ws, r := launchProbed(t, 3, shellJob("run k --wait-children", leaveOne), console)
+	_, ws, r := launchProbed(t, 3, shellJob("run k", leaveOne), console)
 	left, _ := exitOnConsole(t, ws, c)
 	require.NoError(t, syscall.Kill(parentOf(t, left), syscall.SIGKILL))
 	r.RequireExit(cli.ExitSignal + int(syscall.SIGKILL))

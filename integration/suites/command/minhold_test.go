@@ -61,8 +61,3 @@ func TestAMinimumHoldSitsOutTheRestartGuard(t *testing.T) {
 		r.RequireExit(cli.ExitOK)
 	}
 }
-
-func TestAMinimumHoldWithAWaitWarns(t *testing.T) {
-	t.Parallel()
-	clitest.Launch(t, redlocktest.Start(t, 3), clitest.RunTrue("--min-hold 1m --wait 1m k")).RequireExit(0, "warning", "--min-hold", "--wait")
-}

@@ -116,7 +116,7 @@ func TestARunThatComesTooSoonAfterAReleaseSaysSo(t *testing.T) {
 	ns, line := redlocktest.Start(t, 1), clitest.RunTrue("-E 0 --once 23h k")
 	clitest.Launch(t, ns, line).RequireExit(0)
 	releaseHold(t, ns, cli.DefaultPrefix)
-	clitest.Launch(t, ns, line).RequireExit(0, "the job was skipped", "run it again")
+	clitest.Launch(t, ns, line).RequireExit(cli.ExitHeld, "the job was skipped", "run it again")
 }
 
 func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
@@ -143,11 +143,11 @@ func TestACommandIsNotStartedInItsGrace(t *testing.T) {
 	require.Empty(t, r.Stdout.String())
 }
 
-func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
+func TestASkippedRunFailsIfTheHolderIsOverdue(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 3)
 	clitest.SetAll(ns, "lock:k", token.New(time.Now().Add(-24*time.Hour), "hangs"), time.Hour)
-	for flags, warns := range map[string]bool{
+	for flags, fails := range map[string]bool{
 		"--once 22h":               true,
 		"--min-hold 22h":           true,
 		"-n --once 22h":            true,
@@ -155,15 +155,15 @@ func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
 		"--once 25h":               false,
 		"--once 25h --max-hold 1h": false, // the hold of a job that has ended
 		"-n":                       false,
-		"-q --once 22h":            false,
+		"-q --once 22h":            true,
 	} {
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
-		r.RequireExit(cli.ExitOK)
-		said := r.Stderr.String()
-		if warns {
-			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, said, flags)
+		if fails {
+			r.RequireExit(cli.ExitHeld)
+			require.Regexp(t, `^redlock: .*may hang.*held by "hangs".*\n$`, r.Stderr.String(), flags)
 		} else {
-			require.Empty(t, said, flags)
+			r.RequireExit(cli.ExitOK)
+			require.Empty(t, r.Stderr.String(), flags)
 		}
 	}
 }

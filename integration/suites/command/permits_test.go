@@ -44,10 +44,11 @@ func TestMistakesAboutPermitsAreNamed(t *testing.T) {
 	} {
 		clitest.Launch(t, ns, clitest.RunTrue(args)).RequireExit(cli.ExitUsage, says)
 	}
-	for args, warns := range map[string]bool{"-n 2 reboot": true, "-n 3": false, "-n 4 5": false, "6 other": false} {
-		p := clitest.Launch(t, ns, clitest.RunTrue(args))
-		p.RequireExit(cli.ExitOK)
-		require.Equal(t, warns, strings.Contains(p.Stderr.String(), "give --permits"), args)
+	for _, args := range []string{"-n 2 reboot", "reboot -n 2"} {
+		clitest.Launch(t, ns, clitest.RunTrue(args)).RequireExit(cli.ExitUsage, "give --permits 2", "write --wait 0")
+	}
+	for _, args := range []string{"-n 3", "-n 4 5", "6 other", "--wait 0 2 reboot"} {
+		clitest.Launch(t, ns, clitest.RunTrue(args)).RequireExit(cli.ExitOK)
 	}
 }
 

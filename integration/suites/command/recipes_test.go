@@ -143,7 +143,6 @@ func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 		"Kubernetes": job.Spec.JobTemplate.Spec.Template.Spec.Containers[0].line(),
 	} {
 		t.Run(name, func(t *testing.T) {
-			require.Contains(t, line, "--wait-children")
 			newSite(t, "send-news", "echo ran >> log").requireOnce(line)
 			newSite(t, "send-news", "echo ran >> log; exec sleep 60").requireOnceAfterACrash(line)
 		})

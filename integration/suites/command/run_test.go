@@ -174,7 +174,7 @@ func TestAWaitThatWasTooShortIsReportedOnce(t *testing.T) {
 
 // The test needs root to make such a file. The file belongs to a user without rights, so it is
 // harmless.
-func TestAProgramThatChangesItsUserIsWarnedOf(t *testing.T) {
+func TestAProgramThatChangesItsUserIsRefused(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make a program that runs as another user")
 	}
@@ -190,14 +190,17 @@ func TestAProgramThatChangesItsUserIsWarnedOf(t *testing.T) {
 		clitest.WriteScript(t, to, text)
 	}
 	require.NoError(t, os.Chown(program, other, other))
-	for mode, warned := range map[os.FileMode]bool{0o755: false, 0o755 | os.ModeSetgid: false, 0o755 | os.ModeSetuid: true} {
+	for mode, refused := range map[os.FileMode]bool{0o755: false, 0o755 | os.ModeSetgid: false, 0o755 | os.ModeSetuid: true} {
 		require.NoError(t, os.Chmod(program, mode))
 		for _, uid := range []uint32{0, nobody, other} {
 			r := clitest.Launch(t, ns, []string{"run", "k", "--", program}, func(c *exec.Cmd) {
 				c.Path, c.Dir, c.SysProcAttr = us, dir, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 			})
-			r.RequireExit(0)
-			require.Equal(t, warned && uid == nobody, strings.Contains(r.Stderr.String(), "sudo redlock run"), "%v %v: %s", mode, uid, r.Stderr.String())
+			if refused && uid == nobody {
+				r.RequireExit(cli.ExitUsage, "sudo redlock run")
+			} else {
+				r.RequireExit(0)
+			}
 		}
 	}
 }
@@ -230,7 +233,7 @@ func TestASignalEndsTheWait(t *testing.T) {
 }
 
 func TestSignalsAreForwardedToTheWholeGroup(t *testing.T) {
-	ns, ws, r := launchProbed(t, 3, underLock("k", "probe", "leader", "stubborn", "member"))
+	ns, ws, r := launchProbed(t, 3, underLock("k --single-child=false", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	for _, s := range forwardedSignals {
 		r.Signal(s)

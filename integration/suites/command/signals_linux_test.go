@@ -28,7 +28,7 @@ const threeProcesses = `timeout 60 sh -c '"$@" &' sh $P far stubborn; exec $P co
 func TestAfterAStopSignalEachProcessGetsOneTerm(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
 		for _, stop := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-			ns, ws, r := launchProbed(t, 3, shellJob(verb+" k --grace 15s", threeProcesses))
+			ns, ws, r := launchProbed(t, 3, shellJob(verb+" k --single-child=false --grace 15s", threeProcesses))
 			all := ws.byRole(3)
 			r.Signal(stop)
 			require.Equal(t, stop.String(), clitest.Await(t, "the signal", all["worker"].said))
@@ -64,9 +64,9 @@ func TestATermThatComesTwiceAtOnceIsForwardedOnce(t *testing.T) {
 func TestALossAfterTermSendsNoSecondTerm(t *testing.T) {
 	t.Parallel()
 	for args, terms := range map[string]map[string]int{
-		"run":                {"command": 1, "worker": 1, "far": 1},
-		"lead":               {"command": 1, "worker": 1, "far": 1},
-		"run --single-child": {"command": 1, "worker": 0, "far": 0},
+		"run --single-child=false":  {"command": 1, "worker": 1, "far": 1},
+		"lead --single-child=false": {"command": 1, "worker": 1, "far": 1},
+		"run":                       {"command": 1, "worker": 0, "far": 0},
 	} {
 		t.Run(args, func(t *testing.T) {
 			t.Parallel()
@@ -104,9 +104,25 @@ func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 	})
 }
 
+// A shell would go on with its script unless its child died of the INT.
+func TestByDefaultOnlyIntReachesTheWorkers(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		_, ws, r := launchProbed(t, 3, shellJob(verb+" k", "exec $P worker stubborn task"))
+		worker, task := ws.pair("worker")
+		for _, s := range forwardedSignals {
+			r.Signal(s)
+			require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
+			if s == syscall.SIGINT {
+				require.Equal(t, s.String(), clitest.Await(t, "INT", task.said), "task was signalled")
+			}
+		}
+		requireSpared(t, task)
+	})
+}
+
 func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child"+withShortTTL, "timeout 60 $P far stubborn & exec $P worker stubborn task"))
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k"+withShortTTL, "timeout 60 $P far stubborn & exec $P worker stubborn task"))
 		all := ws.byRole(3)
 		deadline := freezeMajority(ns)
 		for _, w := range all {
@@ -119,7 +135,7 @@ func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
 
 func TestWithSingleChildLeftoversGetTermBeforeTheRelease(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 20s --grace 15s", "probe", "worker", "stubborn", "task"))
+	ns, ws, r := launchProbed(t, 3, underLock("k --max-hold 20s --grace 15s", "probe", "worker", "stubborn", "task"))
 	worker, task := ws.pair("worker")
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", worker.said))
 	requireSpared(t, task)
@@ -133,7 +149,7 @@ func TestWithSingleChildLeftoversGetTermBeforeTheRelease(t *testing.T) {
 
 func TestWithSingleChildTheWholeGroupIsContinued(t *testing.T) {
 	t.Parallel()
-	_, ws, r := launchProbed(t, 3, underLock("k --single-child", "probe", "worker", "stubborn", "task"))
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "worker", "stubborn", "task"))
 	worker, task := ws.pair("worker")
 	require.NoError(t, syscall.Kill(-worker.pid, syscall.SIGSTOP))
 	require.Eventually(t, func() bool { return statusOf(t, task, "State") == "T" }, clitest.Patience, time.Millisecond)
@@ -143,7 +159,7 @@ func TestWithSingleChildTheWholeGroupIsContinued(t *testing.T) {
 
 func TestAReloadSignalOnAllHostsHarmsNothing(t *testing.T) {
 	t.Parallel()
-	ns, ws, leader := launchProbed(t, 3, asLeader("k", "probe", "worker", "stubborn", "task"))
+	ns, ws, leader := launchProbed(t, 3, asLeader("k --single-child=false", "probe", "worker", "stubborn", "task"))
 	worker, task := ws.pair("worker")
 	log, toLog := toLogFile(t)
 	standby := clitest.Launch(t, ns, asLeader("k", "probe", "successor"), withProbes(ws), toLog)

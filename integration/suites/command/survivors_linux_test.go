@@ -32,7 +32,7 @@ func startSurvivor(t *testing.T, w wrapper, flags string) survivingJob {
 	}
 	log, toLog := toLogFile(t)
 	w.line, w.root = "setpriv", true
-	j := w.launch(t, "--grace 1s "+flags, "setpriv --reuid 65533 $P survivor & exec $P command", asNobody, toLog)
+	j := w.launch(t, "--wait-children=false --grace 1s "+flags, "setpriv --reuid 65533 $P survivor & exec $P command", asNobody, toLog)
 	command, survivor := j.pair("command")
 	return survivingJob{wrappedJob: j, command: command, survivor: survivor, watcher: parentOf(t, command), log: log}
 }

@@ -42,6 +42,7 @@ var wrappers = map[string]wrapper{
 	"su in sudo":         {line: "sudo " + su.line, root: true, terminal: true},
 	"su in timeout":      {line: "timeout 60 " + su.line, root: true},
 	"setpriv":            {line: "setpriv --reuid nobody --regid 65534 --init-groups --pdeathsig keep", root: true},
+	"setsid -w":          {line: "setsid -w"},
 	"timeout":            {line: "timeout 60"},
 	"nohup":              {line: "nohup"},
 	"xargs":              {line: "xargs"},
@@ -73,7 +74,7 @@ func (w wrapper) launch(t *testing.T, flags, script string, with ...clitest.Setu
 	require.NoError(t, install.Run())
 
 	var setup clitest.Setup = func(c *exec.Cmd) { // as under cron
-		c.Stdout, c.Stderr, c.SysProcAttr = nil, nil, &syscall.SysProcAttr{Setsid: true}
+		c.Stdin, c.Stdout, c.Stderr, c.SysProcAttr = strings.NewReader(""), nil, nil, &syscall.SysProcAttr{Setsid: true}
 	}
 	if w.terminal {
 		j.console, setup = clitest.OnConsole(t)
@@ -198,7 +199,7 @@ func TestWorkUnderASuThatOthersEndStaysInTheJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			j := c.launch(t, "--grace 1s", outlastASearch+workAndDaemon)
+			j := c.launch(t, "--wait-children=false --grace 1s", outlastASearch+workAndDaemon)
 			work, daemon := j.pair("work")
 			c.end(j, commandOf(j, work))
 			j.requireGoneForNextOwner(work)
@@ -238,7 +239,7 @@ func TestWhatSuLeavesAfterANormalExitIsADaemon(t *testing.T) {
 // that signal, runs a command under su, and exits with code. For HUP, its terminal closes.
 func stopForCleanUp(t *testing.T, sig syscall.Signal, flags, command string, code int) wrappedJob {
 	script := fmt.Sprintf(`trap 'trap - %[1]d; sleep 2; %s "%s"; exit %d' %[1]d; $P job; exit`, sig, su.line, command, code)
-	j := wrapper{line: "env", root: true, terminal: sig == syscall.SIGHUP}.launch(t, flags, script)
+	j := wrapper{line: "env", root: true, terminal: sig == syscall.SIGHUP}.launch(t, flags+" --single-child=false", script)
 	job := j.next()
 	if sig == syscall.SIGHUP {
 		j.console.HangUp()

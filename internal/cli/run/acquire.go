@@ -12,7 +12,7 @@ import (
 )
 
 // acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or
-// if the nodes have other settings. After a signal at the last moment, it returns both the lock and
+// if the nodes refuse this client. After a signal at the last moment, it returns both the lock and
 // an error.
 func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -34,7 +34,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 		number, _ := by.Signal.(syscall.Signal)
 		return cli.Exitf(cli.ExitSignal+int(number), "not acquired: %v while waiting", by.Signal)
 	}
-	if cause := context.Cause(ctx); err != nil && errors.Is(cause, redlock.ErrSettings) {
+	if cause := context.Cause(ctx); err != nil && errors.As(cause, new(*redlock.QuorumError)) {
 		err = cause
 	}
 	switch {
@@ -43,8 +43,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 	case errors.Is(err, redlock.ErrSettings):
 		return cli.Usagef("not acquired: %s", cli.Explain(err))
 	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
-		r.warnOfSkip(holderOf(err))
-		return &cli.ExitError{} // no message, or cron would send a mail
+		return r.skip(holderOf(err))
 	case errors.Is(err, redlock.ErrHeld):
 		return cli.Exitf(r.heldExit, "not acquired: %s%s", cli.Explain(err), wayOut(err))
 	case errors.Is(err, redlock.ErrNoQuorum):
@@ -74,10 +73,11 @@ func wayOut(err error) string {
 	return ""
 }
 
-// warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an
-// operator has ended its hold, its key never expires, or it should have given the lock up by now.
-// Without a hold or --max-hold, any age may be right.
-func (r *runner) warnOfSkip(holder *redlock.Holder) {
+// skip returns the result of -E 0 for a lock that is held. That is a silent 0, or cron would send a
+// mail, unless the holder is no sign that the job is taken care of: an operator has ended its hold,
+// its key never expires, or it should have given the lock up by now. Without a hold or --max-hold,
+// any age may be right.
+func (r *runner) skip(holder *redlock.Holder) error {
 	flag, limit := r.hold()
 	if flag == "" {
 		flag, limit = "--max-hold", r.maxHold
@@ -85,16 +85,17 @@ func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	switch {
 	case holder == nil:
 	case holder.Left < 0:
-		r.log.Notef("warning: the job was skipped, because a key never expires: %s is %v; %s",
+		return cli.Exitf(cli.ExitHeld, "the job was skipped, because a key never expires: %s is %v; %s",
 			reason.Quote(holder.Resource), holder, seeInspect)
 	case limit == 0:
 	case holder.Revoked:
-		r.log.Notef("warning: the job was skipped, because the lock of an earlier run is not free yet; run it again once it is: %s is %v",
+		return cli.Exitf(cli.ExitHeld, "the job was skipped, because the lock of an earlier run is not free yet; run it again once it is: %s is %v",
 			reason.Quote(holder.Resource), holder)
 	case holder.Held > limit:
-		r.log.Notef("warning: the job was skipped, because an earlier run has outlasted the %s of %v and may hang: %s is %v",
+		return cli.Exitf(cli.ExitHeld, "the job was skipped, because an earlier run has outlasted the %s of %v and may hang: %s is %v",
 			flag, limit, reason.Quote(holder.Resource), holder)
 	}
+	return &cli.ExitError{}
 }
 
 // lockKeys calls the pool as --wait and --nonblock say.
@@ -105,9 +106,6 @@ func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string
 	case r.waitGiven:
 		ctx, cancel := context.WithTimeout(ctx, r.wait)
 		defer cancel()
-		if r.minHoldGiven { // the option only makes the call wait for a holder: ctx is the limit
-			return r.lock(ctx, pool, keys, redlock.WithMaxWait(longestHold))
-		}
 		return r.lock(ctx, pool, keys)
 	}
 	return r.lock(ctx, pool, keys)

@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -36,7 +37,7 @@ func start(c command, killAt func() time.Time) (*child, error) {
 	}
 	started, err := w.order(c, killAt)
 	if started.PID != 0 {
-		ch := &child{job: job{group: started.PID, root: w.process, sessions: new(suSessions)}, watcher: w,
+		ch := &child{job: job{group: started.PID, root: w.process, sessions: new(suSessions), commandIsSu: isSu(filepath.Base(c.path))}, watcher: w,
 			events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1), searched: make(chan struct{}, 1)}
 		go ch.send(w)
 		go ch.receive(w)
@@ -93,7 +94,8 @@ func (ch *child) receive(w *watcherProcess) {
 	w.close()
 	// The watcher may also have ended just before it would have learned of a session.
 	if last.Unwatched || len(ch.job.sessions.list()) > 0 {
-		rest := &job{group: ch.job.group, root: findProcess(os.Getpid()), rootHasOthers: w.hasSiblings, sessions: ch.job.sessions}
+		rest := &job{group: ch.job.group, root: findProcess(os.Getpid()), rootHasOthers: w.hasSiblings, sessions: ch.job.sessions,
+			commandIsSu: ch.job.commandIsSu}
 		rest.groupEnded.Store(!ch.job.hasGroup())
 		ch.killRest(rest)
 	}

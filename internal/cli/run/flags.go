@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"runtime"
 	"strings"
 	"time"
@@ -41,7 +42,7 @@ type flags struct {
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
-	waitChildren bool // the job lasts until its last process has ended
+	leftoverRule leftoverRule
 
 	// These say which flags were given.
 	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool
@@ -55,7 +56,7 @@ var flagGroups = []cli.FlagGroup{
 	{Heading: "TLS flags", Names: "cacert cert key"},
 }
 
-// register adds the flags that run and lead share.
+// register adds the flags that run and lead share. f has the defaults in which they differ.
 func (f *flags) register(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, flagGroups)
 	set := cmd.Flags()
@@ -66,8 +67,9 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.IntVar(&f.permits, "permits", 0, "let up to `N` commands run at once; for one key")
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long the lock outlives a crash; at most --guard")
 	set.DurationVar(&f.grace, "grace", 0, "time to stop before the lock ends (default: a third of the TTL, at most 5s)")
-	set.BoolVar(&f.routing.singleChild, "single-child", false, "signal only the command, not its workers")
-	set.BoolVar(&f.waitChildren, "wait-children", false, "wait for all processes that the command leaves behind (default: for one --grace)")
+	singleChild := set.Bool("single-child", true, "signal only the command; with =false, its workers too")
+	waitChildren := set.Bool("wait-children", f.leftoverRule == awaitLeftovers,
+		"wait for processes that the command leaves behind; with =false, end them after one --grace")
 	cli.RegisterBestEffort(set)
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "restart guard of all clients; 0 means --best-effort")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "failover time of all clients; 0 is only for servers without replicas")
@@ -82,6 +84,12 @@ func (f *flags) register(cmd *cobra.Command) {
 		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
 		f.permitsGiven = set.Changed("permits")
 		f.onceGiven, f.guardGiven = set.Changed("once"), set.Changed("guard")
+		if set.Changed("single-child") {
+			f.routing.direct = directIf(*singleChild)
+		}
+		if set.Changed("wait-children") {
+			f.leftoverRule = awaitIf(*waitChildren)
+		}
 		return err
 	}
 }
@@ -102,7 +110,7 @@ func (f *flags) checkArgs(dash int, args []string) error {
 			return cli.Usagef("a key has a line break: remove it, because %s has one key on each line", envKeys)
 		}
 	}
-	return f.sources.CheckSplitList(args[:dash])
+	return cmp.Or(f.sources.CheckSplitList(args[:dash]), checkNesting(args[:dash]), f.checkCount(args[:dash]))
 }
 
 // check sets the default grace, and returns an error if the flags do not fit together.
@@ -114,7 +122,7 @@ func (f *flags) check() error {
 		}
 	}
 	switch {
-	case f.waitChildren && !seesChildren:
+	case f.leftoverRule == awaitLeftovers && !seesChildren:
 		return cli.Usagef("--wait-children does not work on %s, where redlock cannot tell children from daemons: "+
 			"let the command wait for its children", runtime.GOOS)
 	case f.nonblock && f.waitGiven:
@@ -155,8 +163,8 @@ func (f *flags) checkHold() error {
 	case flag == "":
 	case f.onceGiven && f.minHoldGiven:
 		return cli.Usagef("--once is a --min-hold that also survives a crash: leave out --min-hold")
-	case f.onceGiven && f.wait > 0:
-		return cli.Usagef("with --wait, a host could run the job again when the minimum hold ends: leave out --wait; --once waits for the nodes by itself")
+	case f.wait > 0:
+		return cli.Usagef("with --wait, a host could run the job again when the minimum hold ends: leave out --wait; %s waits for the nodes by itself", flag)
 	case f.shared:
 		return cli.Usagef("-s lets several hosts hold the lock at once, so in spite of %s the job would run on each of them: leave out -s", flag)
 	case hold < lease.ShortestHold:

@@ -27,6 +27,7 @@ func TestImpossibleDurationsAreRefused(t *testing.T) {
 		{"a minimum hold below the limit", flags{ttl: cli.DefaultTTL, minHoldGiven: true, minHold: lease.ShortestHold - 1}, "--min-hold"},
 		{"once above the limit", flags{ttl: cli.DefaultTTL, onceGiven: true, once: longestHold + 1}, "--once"},
 		{"once, after a wait", flags{ttl: cli.DefaultTTL, onceGiven: true, once: time.Hour, waitGiven: true, wait: 1}, "--wait"},
+		{"a minimum hold, after a wait", flags{ttl: cli.DefaultTTL, minHoldGiven: true, minHold: time.Hour, waitGiven: true, wait: 1}, "--wait"},
 		{"once that release could not end", flags{ttl: time.Minute, onceGiven: true, once: time.Hour}, "--guard 0"},
 		{"once, and a single attempt", flags{ttl: cli.DefaultTTL, onceGiven: true, once: time.Hour, waitGiven: true}, ""},
 		{"a minimum hold above the limit", flags{ttl: time.Minute, minHoldGiven: true, minHold: longestHold + 1}, "--min-hold"},

@@ -1,18 +1,57 @@
 package run
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// People write command lines as for flock, which needs no -- and has more flags. This file tells
-// them what to write instead.
+// People write command lines as for flock, which needs no --, nests, and has more flags. This file
+// tells them what to write instead.
 
 var errNoDash = cli.Usagef("put -- between the keys and the command: redlock run KEY... -- COMMAND [ARG...]")
+
+// checkNesting refuses redlock run A redlock run B -- job, which would lock "redlock" and "run" for
+// all such jobs.
+func checkNesting(keys []string) error {
+	own := make([]string, 0, len(keys))
+	for i := 0; i < len(keys); i++ {
+		program := strings.TrimSuffix(filepath.Base(keys[i]), ".exe")
+		if program == "redlock" && i+1 < len(keys) && keys[i+1] == "run" {
+			i++
+		} else {
+			own = append(own, keys[i])
+		}
+	}
+	if len(own) == len(keys) {
+		return nil
+	}
+	return cli.Usagef(`"redlock" and "run" would be locked as keys: one run takes all keys, as in redlock run %s -- COMMAND`,
+		cli.Excerpt(strings.Join(own, " ")))
+}
+
+// checkCount refuses -n 3 KEY, which is how consul lock limits the number of holders. Here it would
+// lock "3" for all such jobs. Several numbers are keys, such as those of accounts.
+func (f *flags) checkCount(keys []string) error {
+	var numbers []int
+	for _, key := range keys {
+		if n, err := strconv.Atoi(key); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	if !f.nonblock || len(keys) == 1 || len(numbers) != 1 || numbers[0] < 1 || numbers[0] > permit.Most {
+		return nil
+	}
+	return cli.Usagef("-n means --nonblock and takes no number: to let %d commands run at once, give --permits %[1]d. "+
+		"If %[1]d is a key, write --wait 0 for -n", numbers[0])
+}
 
 // requireDash has cmd ask for the -- when it stumbles over what is probably a flag of the user's
 // command, as in run k ls -l. line is the whole command line.

@@ -20,7 +20,7 @@ func findProcess(pid int) process {
 	return stat.process
 }
 
-// members returns root's descendants in our session and in the sessions of su, which it notes. Of
+// members returns root's descendants in our session and in the job's others, which it notes. Of
 // the zombies it returns only root's own children: a parent that has left the job may never collect
 // its own.
 func (j *job) members() (found []member) {
@@ -29,10 +29,16 @@ func (j *job) members() (found []member) {
 	}
 	f := findings{began: time.Now()}
 	all := bySession(j.root.candidates())
+	leaders := leadersOf(all)
 	ours, _ := unix.Getsid(0)
 	sessions := j.sessions.list()
 	if !j.rootHasOthers {
 		sessions = append(sessions, session{ID: ours})
+	}
+	for id, pids := range all {
+		if s := (session{ID: id}); id != ours && !j.rootHasOthers && !slices.Contains(sessions, s) && j.isLeftBySu(id, pids) {
+			sessions = append(sessions, s)
+		}
 	}
 	for i := 0; i < len(sessions); i++ { // the list grows
 		s := sessions[i]
@@ -47,9 +53,9 @@ func (j *job) members() (found []member) {
 				m.hearsFromSu, f.inhabited = s.BySudo || parent.isSu(), append(f.inhabited, s)
 			}
 			found = append(found, m)
-			for _, opened := range stat.openedSessions(all) {
+			for _, opened := range stat.openedSessions(leaders) {
 				f.open = append(f.open, opened)
-				if !opened.BySudo && stat.hasAbandoned(opened.ID) {
+				if stat.isSu() && !opened.BySudo && stat.hasAbandoned(opened.ID) {
 					f.interrupted = append(f.interrupted, opened)
 				}
 				if !slices.Contains(sessions, opened) {
@@ -75,17 +81,40 @@ func bySession(pids []int) map[int][]int {
 	return all
 }
 
-// openedSessions returns the sessions whose leader is a child of p, if p is a su.
-func (p procStat) openedSessions(all map[int][]int) (opened []session) {
-	if !p.isSu() {
-		return nil
-	}
-	for id := range all {
-		if leader, ok := readStat(id); ok && leader.parent == p.pid {
-			opened = append(opened, session{ID: id, BySudo: p.program == "sudo"})
+// openedSessions returns the sessions whose leader is a child that p may be waiting for, as su and
+// setsid -w do. A daemon's parent exits at once, or is a shell that has started it with &.
+func (p procStat) openedSessions(leaders []procStat) (opened []session) {
+	for _, leader := range leaders {
+		if leader.parent == p.pid && (p.isSu() || !leader.isInBackgroundOf(p)) {
+			opened = append(opened, session{ID: leader.pid, BySudo: p.program == "sudo"})
 		}
 	}
 	return opened
+}
+
+// leadersOf returns the leaders of those sessions that still have one.
+func leadersOf(all map[int][]int) (leaders []procStat) {
+	for id := range all {
+		if leader, ok := readStat(id); ok {
+			leaders = append(leaders, leader)
+		}
+	}
+	return leaders
+}
+
+// isLeftBySu returns whether a session has the background work of a su that has ended, as after
+// su -c 'task &'. Such a su may be gone before any search sees it. Its session has lost its leader,
+// like that of a daemon that forks twice, so the processes in there have to tell. A script's su
+// mostly starts a server, so there a doubt makes it a daemon.
+func (j *job) isLeftBySu(id int, pids []int) bool {
+	if leader, ok := readStat(id); ok && !leader.zombie {
+		return false
+	}
+	return slices.ContainsFunc(pids, func(pid int) bool {
+		stat, ok := readStat(pid)
+		return ok && !stat.zombie && (j.commandIsSu || stat.hasOtherUser() && !stat.mayHideNohup()) &&
+			stat.isBackgroundWork() && j.root.isAncestorOf(stat)
+	})
 }
 
 // hasAbandoned returns whether p sleeps although its child has exited. su collects its child at

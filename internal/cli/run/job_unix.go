@@ -13,7 +13,7 @@ import (
 )
 
 // job is a command and the processes that it has started: its process group, and on Linux every
-// descendant of root in our session or in a session of su.
+// descendant of root in our session or in one of suSessions.
 type job struct {
 	group int // the command's PID
 	// root adopts the job's orphans; zero: only the group is known.
@@ -21,6 +21,7 @@ type job struct {
 	// rootHasOthers says that root's descendants in our session may be no part of the job.
 	rootHasOthers bool
 	sessions      *suSessions
+	commandIsSu   bool
 
 	groupEnded atomic.Bool // its number may be another group's by now
 }
@@ -41,6 +42,9 @@ type member struct {
 	// some versions of sudo to the child's whole group.
 	hearsFromSu bool
 }
+
+// isSu returns whether a program may open a session for a command of another user.
+func isSu(program string) bool { return program == "su" || program == "runuser" || program == "sudo" }
 
 // maxFreezes bounds the searches before KILL: a process that we may not signal can go on forking.
 const maxFreezes = 3

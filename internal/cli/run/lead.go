@@ -16,20 +16,20 @@ exits with the command's code, and another host takes over.
 If the lock is lost, lead ends the command as run does, and becomes a standby.
 Each term has a higher REDLOCK_FENCE. Changes of state are logged to stderr.
 
-HUP, USR1 and USR2 go to the command alone, and a standby ignores them, so you
-can send a reload signal to all hosts. Give --single-child if the command has
-workers of its own, or TERM cuts their tasks short.
+A standby ignores HUP, USR1 and USR2, so you can send a reload signal to all
+hosts. Processes that outlast the command by a --grace are ended, because they
+would keep the standbys out. The exit code is then 143 instead of 0.
 
 For nodes, variables and exit codes, see redlock run --help. Lead does not exit
 with 117 or 118, because it goes on waiting.`
 
 func newLead(log *cli.Logger, opts []redlock.Option) *cobra.Command {
-	r := &runner{log: log, opts: opts, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}}}
+	r := &runner{log: log, opts: opts, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}, leftoverRule: limitLeftovers}}
 	cmd := &cobra.Command{
 		Use:                   "lead NAME -- COMMAND [ARG...]",
 		Short:                 "Run a command on one host of several at a time",
 		Long:                  leadHelp,
-		Example:               `  redlock lead --single-child scheduler -- ./scheduler`,
+		Example:               `  redlock lead scheduler -- ./scheduler`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := r.checkArgs(cmd.ArgsLenAtDash(), args); err != nil {

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -12,18 +13,48 @@ import (
 // like the gzip of tee >(gzip), and others never end, like a tunnel. The next owner of the lock
 // must meet neither.
 //
-//	-- command --|-- one grace, or --wait-children --|-- one grace --|
-//	            exit                                TERM            KILL
+//	-- command --|-- as the leftoverRule says --|-- one grace --|
+//	            exit                           TERM            KILL
 //
 // The lock's own grace or a stop signal brings TERM forward, and its deadline brings KILL forward.
 
-// maxNamed is how many leftovers a message names.
-const maxNamed = 5
+// leftoverRule says how long leftovers may go on, and whether a job succeeds without them.
+type leftoverRule int
+
+const (
+	// limitLeftovers gives them one grace, and the job fails if they are cut short. It is the default
+	// of lead, where they would keep the standbys out.
+	limitLeftovers leftoverRule = iota
+	// awaitLeftovers counts them as much as the command. It is the default of run.
+	awaitLeftovers
+	// dropLeftovers gives them one grace, and the user has said that they do not matter.
+	dropLeftovers
+)
+
+// awaitIf returns what an explicit --wait-children means.
+func awaitIf(waitChildren bool) leftoverRule {
+	if waitChildren {
+		return awaitLeftovers
+	}
+	return dropLeftovers
+}
+
+const (
+	maxNamed = 5 // how many leftovers a message names
+	// quietWait is how long leftovers are awaited without a message. A filter of the command's output
+	// ends within that time, and cron would mail the message after each run.
+	quietWait = time.Second
+	// lastWords is how long such a filter has after the command has obeyed a stop signal.
+	lastWords = 250 * time.Millisecond
+)
 
 // leftovers is what the supervisor knows once the command has exited.
 type leftovers struct {
-	since  time.Time // the command's exit
-	killAt time.Time // zero while they may finish
+	rule   leftoverRule
+	since  time.Time      // the command's exit
+	named  bool           // the user has been told of the wait
+	killAt time.Time      // zero while they may finish
+	cutBy  syscall.Signal // what has cut them short, if that fails the job; otherwise 0
 }
 
 // pollInterval returns how soon to look again for leftovers that have lasted for so long. Most end
@@ -32,17 +63,23 @@ func pollInterval(lasted time.Duration) time.Duration {
 	return min(max(lasted/100, jobInterval), 10*jobInterval)
 }
 
-// superviseLeftovers does what is due to them. ending says that the work under the lock must stop.
+// superviseLeftovers sends TERM, and later KILL, to leftovers whose time is over. ending says that
+// the work under the lock must stop.
 func (s *supervisor) superviseLeftovers(ending bool) {
-	stopped := s.stopSignal != nil || s.isStop(s.status.Signal) // Ctrl-C reaches the command, but not us
-	overdue := !s.waitChildren && time.Since(s.leftovers.since) >= s.grace
+	l, lasted := &s.leftovers, time.Since(s.leftovers.since)
+	stopped := s.stopSignal != nil && lasted >= lastWords ||
+		s.isStop(s.status.Signal) || s.stopsLeftovers(s.status.Signal) // Ctrl-C reaches the command, but not us
+	overdue := l.rule != awaitLeftovers && lasted >= s.grace
 	switch {
-	case !s.leftovers.killAt.IsZero():
-		if time.Now().After(s.leftovers.killAt) {
+	case !l.killAt.IsZero():
+		if time.Now().After(l.killAt) {
 			_ = s.killJob()
 		}
 	case !ending && !stopped && !overdue: // they may finish
-	case s.child.isEmpty(): // the watcher has yet to learn that a session of su has left the job
+		if l.rule == awaitLeftovers && !l.named && lasted >= quietWait {
+			s.announceWait()
+		}
+	case s.child.isEmpty(): // the watcher has yet to learn that a session has left the job
 	case ending:
 		s.noteCutByLock()
 		s.terminateLeftovers("the lock is ending: " + s.reason(s.lock))
@@ -50,9 +87,18 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 		s.noteCutBySignal(s.stopSignal)
 		s.terminateLeftovers("the job was told to stop")
 	default:
+		s.noteCutBySignal(syscall.SIGTERM)
 		s.terminateLeftovers(fmt.Sprintf(
 			"they have not ended within the --grace of %v. To wait for them, give --wait-children",
 			s.grace.Round(time.Millisecond)))
+	}
+}
+
+// announceWait says which processes keep the lock, because one that never ends looks like a hang.
+func (s *supervisor) announceWait() {
+	if s.leftovers.named = true; !s.child.isEmpty() {
+		s.log.Notef("the command has exited; keeping the lock until the rest of the job has ended: %s. "+
+			"Let the command stop its helpers, and start a daemon with setsid -f nohup PROGRAM >>LOG 2>&1", nameProcesses(s.child.processNames(), s.child.pid()))
 	}
 }
 
@@ -85,11 +131,17 @@ func (s *supervisor) stopsLeftovers(sig os.Signal) bool {
 	return sig == syscall.SIGQUIT || sig == syscall.SIGHUP && !s.routing.reloads
 }
 
-// noteCutBySignal records that a signal ends awaited children, so that the job is no success.
+// noteCutBySignal records that a signal ends the leftovers, so that the job is no success.
 func (s *supervisor) noteCutBySignal(sig os.Signal) {
-	if s.waitChildren && s.status.exitCode() == 0 {
-		s.status.Signal, _ = sig.(syscall.Signal)
+	if s.leftovers.rule != dropLeftovers && s.leftovers.cutBy == 0 {
+		s.leftovers.cutBy, _ = sig.(syscall.Signal)
 	}
+}
+
+// exitCode returns the command's. If that is 0 although leftovers were cut short, it names the
+// signal instead.
+func (s *supervisor) exitCode() int {
+	return cmp.Or(s.status.exitCode(), status{Signal: s.leftovers.cutBy}.exitCode())
 }
 
 // nameProcesses lists the first few names, or names the process group if there are none.

@@ -20,7 +20,7 @@ func TestAMessageNamesFewProcesses(t *testing.T) {
 }
 
 func TestWaitChildrenIsRefusedWhereItCannotWork(t *testing.T) {
-	f := flags{ttl: cli.DefaultTTL, waitChildren: true}
+	f := flags{ttl: cli.DefaultTTL, leftoverRule: awaitLeftovers}
 	if seesChildren {
 		require.NoError(t, f.check())
 	} else {

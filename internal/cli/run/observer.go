@@ -13,18 +13,21 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
 // observer turns the pool's events into messages, and remembers why the lock is not renewed.
 type observer struct {
-	log    *cli.Logger // read-only, like the others of this group
-	waits  bool        // the user wants to wait for the lock
-	skips  bool        // but only for the nodes, and not for a holder
-	states *stateLog   // of lead, which reports its wait there; nil for run
+	log     *cli.Logger // read-only, like the others of this group
+	waits   bool        // the user wants to wait for the lock
+	skips   bool        // but only for the nodes, and not for a holder
+	endless bool        // and with no limit, although somebody waits for the exit code
+	states  *stateLog   // of lead, which reports its wait there; nil for run
 
 	mu          sync.Mutex              // guards the fields below
 	giveUp      context.CancelCauseFunc // see onRefusal
 	denial      error                   // why the last attempt to acquire failed
+	hopeUntil   time.Time               // see noteDenialLocked
 	renewalErr  error                   // why the last renewals failed; nil after a success
 	lastMessage time.Time               // when the last "waiting" message was written
 }
@@ -56,8 +59,8 @@ func (o *observer) warning(ev redlock.Event) {
 	}
 }
 
-// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil
-// the wait goes on.
+// onRefusal sets what ends the wait if the nodes refuse this client, as when they belong to clients
+// with other settings. With nil the wait goes on.
 func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -69,10 +72,9 @@ func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
 func (o *observer) denied(ev redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
-	o.denial = ev.Err
-	isHeld := errors.Is(ev.Err, redlock.ErrHeld)
+	isHeld, isHopeless := errors.Is(ev.Err, redlock.ErrHeld), o.noteDenialLocked(ev.Err)
 	switch {
-	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
+	case o.giveUp != nil && (errors.Is(ev.Err, redlock.ErrSettings) || isHopeless && o.endless):
 		o.giveUp(ev.Err)
 	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled):
 		// The wait is over, and its error says the same.
@@ -83,6 +85,36 @@ func (o *observer) denied(ev redlock.Event) {
 		o.lastMessage = time.Now()
 		o.log.Notef("waiting: %s%s", cli.Explain(ev.Err), wayOut(ev.Err))
 	}
+}
+
+// rotationTime is how long a wait outlasts rejections that begin in its course: the files with
+// passwords and certificates may be rotated a little later than the servers.
+const rotationTime = time.Minute
+
+// noteDenialLocked notes why an attempt has failed. It returns whether a further wait is hopeless,
+// because the nodes have rejected this client from the start, or for rotationTime.
+func (o *observer) noteDenialLocked(err error) (isHopeless bool) {
+	if o.denial != nil && !needsOperator(o.denial) {
+		o.hopeUntil = time.Now().Add(rotationTime)
+	}
+	o.denial = err
+	return needsOperator(err) && time.Now().After(o.hopeUntil)
+}
+
+// needsOperator returns whether no quorum is left without the nodes that fail until somebody changes
+// a password, a certificate, a server's settings or the list of nodes.
+func needsOperator(err error) bool {
+	var denial *redlock.QuorumError
+	if !errors.As(err, &denial) {
+		return false
+	}
+	others := denial.Granted
+	for _, n := range denial.Nodes {
+		if !reason.IsRejection(n.Err) && !errors.As(n.Err, new(reason.Explained)) && !errors.Is(n.Err, serverinfo.WritableReplica) {
+			others++
+		}
+	}
+	return len(denial.Nodes) > 0 && others < denial.Need
 }
 
 // obstacle says in a few words what keeps us from the lock.

@@ -86,21 +86,19 @@ type procStat struct {
 	stopped         bool // by a signal
 	sleeping        bool
 	program         string
+	ignored, caught uint64 // signal n has bit n-1
 }
 
-// isSu returns whether a process may have opened a session for a command, and waits for the command.
-func (p procStat) isSu() bool {
-	return p.program == "su" || p.program == "runuser" || p.program == "sudo"
-}
+func (p procStat) isSu() bool { return isSu(p.program) }
 
 func readStat(pid int) (procStat, bool) {
 	// The fields are counted from behind the name, which may have any character.
-	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19
+	const state, ppid, session, threads, starttime, sigignore, sigcatch = 0, 1, 3, 17, 19, 30, 31
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	nameEnd := bytes.LastIndexByte(text, ')')
 	fields := strings.Fields(string(text[nameEnd+1:]))
 	// A process without threads is being collected.
-	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
+	if err != nil || len(fields) <= sigcatch || fields[threads] == "0" {
 		return procStat{}, false
 	}
 	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1"}
@@ -109,5 +107,7 @@ func readStat(pid int) (procStat, bool) {
 	stat.parent, _ = strconv.Atoi(fields[ppid])
 	stat.session, _ = strconv.Atoi(fields[session])
 	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)
+	stat.ignored, _ = strconv.ParseUint(fields[sigignore], 10, 64)
+	stat.caught, _ = strconv.ParseUint(fields[sigcatch], 10, 64)
 	return stat, true
 }

@@ -11,6 +11,9 @@ import (
 
 func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 	r := &runner{log: log, opts: opts}
+	if seesChildren {
+		r.leftoverRule = awaitLeftovers
+	}
 	cmd := &cobra.Command{
 		Use:   "run KEY... -- COMMAND [ARG...]",
 		Short: "Run a command under the lock of all KEYs",
@@ -18,7 +21,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run --nonblock db:orders db:ledger -- ./backup.sh
   redlock run --permits 2 reboot -- ./reboot.sh
-  redlock run -E 0 --once 20h --max-hold 12h --wait-children news -- ./send`,
+  redlock run -E 0 --once 20h --max-hold 12h news -- ./send`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,7 +32,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 	f := cmd.Flags()
 	f.DurationVarP(&r.wait, "wait", "w", 0, "wait at most this long (default: for ever)")
 	f.BoolVarP(&r.nonblock, "nonblock", "n", false, "try once, as --wait 0")
-	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "exit code if the lock is held")
+	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "exit code if the lock is held; 0 still gives 117 if it is stuck")
 	f.BoolVarP(&r.shared, "shared", "s", false, "take a read lock; for one key")
 	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command within this time; TERM comes a grace earlier")
 	f.DurationVar(&r.minHold, "min-hold", 0, "keep others out this long, except after a crash")
@@ -39,7 +42,8 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 }
 
 const runHelp = `Run waits for the lock of all KEYs, renews it while COMMAND runs, and releases
-it. If the lock is lost, run ends the command and the processes that it started.
+it once the command and the processes that it started have ended. Daemons do not
+count. If the lock is lost, run ends them all.
 With --once or --min-hold, the lock stays after the job has ended, and run exits
 instead of waiting if another client holds the lock.
 
@@ -55,9 +59,9 @@ The command gets these variables, but not REDLOCK_NODES:
   REDLOCK_DEADLINE  when the lock would end without renewals (RFC 3339)
   REDLOCK_PERMIT    with --permits N: the permit, from 0 to N-1
 
-Exit codes: the command's own, 128 + n if signal n ended it or the wait, or
+Exit codes: the command's own, 128 + n if signal n ended the job or the wait, or
   117  another client holds the lock (-E sets another code)
-  118  too few nodes answered
+  118  too few nodes answered, or they reject the login
   119  the lock was lost, or the job was ended because it was about to be,
        or redlock gave up on processes that KILL has not ended
   125  wrong arguments, or the nodes belong to clients with other settings
@@ -94,8 +98,8 @@ func (r *runner) run(keys, args []string) error {
 		return r.abandon(pool, lock, err)
 	}
 
-	// 4. Survivors still work under the lock, so it must last until its deadline. So it is not
-	// unlocked. A hold that ends later is stored as usual.
+	// 4. Survivors still work under the lock, so it is not unlocked, and lasts until its
+	// deadline. A hold that ends later is stored as usual.
 	if s.survivors.givenUp && !(lock.Valid() && holdEnds.After(lock.ValidUntil())) {
 		return exitFor(s, lock.Err())
 	}

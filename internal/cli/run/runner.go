@@ -12,11 +12,9 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 )
 
@@ -52,6 +50,10 @@ func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 	if unfit != nil && r.refusesEarly(args[0]) {
 		return nil, unfit
 	}
+	if runsAsAnother(cmd.path) {
+		return nil, cli.Usagef("%s runs as another user, so redlock could not end it when the lock ends: "+
+			"run redlock as that user, as in sudo redlock run --nodes-file FILE KEY -- COMMAND", cli.Excerpt(args[0]))
+	}
 	nodes, err := r.sources.Read()
 	if err != nil {
 		return nil, err
@@ -65,7 +67,7 @@ func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 		r.log.Warn(w)
 	}
 	_, hold := r.hold()
-	r.observer = &observer{log: r.log, waits: !r.triesOnce(), skips: hold > 0 && !r.waitGiven, states: r.states}
+	r.observer = &observer{log: r.log, waits: !r.triesOnce(), skips: hold > 0, endless: !r.waitGiven && r.states == nil, states: r.states}
 	pool, err := nodes.OpenRotating(r.log.Warn, slices.Concat(r.opts, r.options(r.observer.callbacks()))...)
 	if err != nil {
 		return nil, err
@@ -76,19 +78,8 @@ func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 		_ = pool.Close()
 		return nil, err
 	}
-	if r.minHoldGiven && r.wait > 0 {
-		r.log.Notef("warning: with --wait, a host can run the job again when the --min-hold of another ends: leave out --wait")
-	}
-	if count, ok := strayCount(keys); ok && r.nonblock {
-		r.log.Notef("warning: -n means --nonblock and takes no number, so %q is locked as a key: to let %s commands run at once, give --permits %s",
-			count, count, count)
-	}
 	if unfit != nil && !r.triesOnce() {
 		r.log.Notef("warning: %v; redlock will check again when it has the lock", unfit)
-	}
-	if runsAsAnother(cmd.path) {
-		r.log.Notef("warning: %s runs as another user, so redlock may be unable to end it: use sudo redlock run --nodes-file FILE KEY -- COMMAND",
-			cli.Excerpt(args[0]))
 	}
 	return pool, nil
 }
@@ -105,19 +96,6 @@ func (r *runner) refusesEarly(program string) bool {
 	return r.onceGiven || r.minHoldGiven
 }
 
-// strayCount returns the only number among several keys, if it could be a limit on holders, as
-// consul lock takes it after -n.
-func strayCount(keys []string) (count string, ok bool) {
-	numbers := 0
-	for _, key := range keys {
-		if n, err := strconv.Atoi(key); err == nil {
-			numbers++
-			count, ok = key, n >= 1 && n <= permit.Most
-		}
-	}
-	return count, ok && numbers == 1 && len(keys) > 1
-}
-
 // supervise runs the command. It returns once the whole job has ended, or has only survivors.
 func (r *runner) supervise(lock *redlock.Lock, args []string, signals <-chan os.Signal) (*supervisor, error) {
 	cmd, err := findCommand(args)
@@ -129,7 +107,7 @@ func (r *runner) supervise(lock *redlock.Lock, args []string, signals <-chan os.
 		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
 	}
 	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, guarded: r.guard > 0,
-		reason: r.reason, log: r.log, waitChildren: r.waitChildren}
+		reason: r.reason, log: r.log, leftovers: leftovers{rule: r.leftoverRule}}
 	if s.child, err = start(cmd, s.firstKillTime); err != nil {
 		return nil, err
 	}
@@ -182,5 +160,5 @@ func exitFor(s *supervisor, lost error) error {
 	case s.endedByUs:
 		return cli.Exitf(cli.ExitLost, "the job was cut short, because its lock was about to expire; the command has ended (%s)", ending)
 	}
-	return &cli.ExitError{Code: s.status.exitCode()}
+	return &cli.ExitError{Code: s.exitCode()}
 }

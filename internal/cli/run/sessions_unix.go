@@ -23,12 +23,13 @@ type session struct {
 	BySudo bool // sudo has opened it
 }
 
-// suSessions are the sessions that a job's su, runuser or sudo has opened for its command. All
-// three are called su here. Only a living su tells its session from a daemon's, so a search has to
-// note the session before su ends.
+// suSessions are the sessions that a job's process has opened for a child that it waits for, as su,
+// runuser, sudo and setsid -w do. That parent is called su here. Only a living su tells its session
+// from a daemon's, so a search has to note the session before su ends.
 //
 // A session leaves the job soon after its su has ended, because scripts start servers with
-// su -c 'nohup server &'. A kept session stays for as long as it has processes.
+// su -c 'nohup server &'; but see job.isLeftBySu. A kept session stays for as long as it has
+// processes.
 type suSessions struct {
 	mu    sync.Mutex // guards the fields below
 	seen  map[session]sighting

@@ -29,15 +29,40 @@ func notifyUnlessIgnored(signals chan os.Signal, which []os.Signal) {
 }
 
 // routing says which signals go to the command alone, and not to the processes that it has started.
+// The command passes them on as it sees fit: a worker that gets TERM itself may die halfway.
 type routing struct {
-	singleChild bool // all of them: the command passes them on as it sees fit
-	reloads     bool // reloadSignals, which would end a child that does not expect them
+	direct  directSignals
+	reloads bool // reloadSignals are direct in any case: they would end a child that does not expect them
+}
+
+type directSignals int
+
+const (
+	// allButInterrupt is the default. A shell ignores an INT unless its child dies of it, and programs
+	// with workers expect Ctrl-C to reach all of them.
+	allButInterrupt directSignals = iota
+	allSignals
+	noSignals
+)
+
+// directIf returns what an explicit --single-child means.
+func directIf(singleChild bool) directSignals {
+	if singleChild {
+		return allSignals
+	}
+	return noSignals
 }
 
 // isDirect returns whether a signal is for the command alone. Job control never is: Ctrl-Z stops
 // the whole group, so all of it must be continued.
 func (r routing) isDirect(sig os.Signal) bool {
-	return r.singleChild && !isJobControl(sig) || r.reloads && slices.Contains(reloadSignals, sig)
+	switch {
+	case isJobControl(sig):
+		return false
+	case sig == os.Interrupt:
+		return r.direct == allSignals
+	}
+	return r.direct != noSignals || r.reloads && slices.Contains(reloadSignals, sig)
 }
 
 func isJobControl(sig os.Signal) bool { return isSuspend(sig) || isContinue(sig) }

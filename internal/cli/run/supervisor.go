@@ -29,17 +29,16 @@ const (
 // supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or
 // for stderr.
 type supervisor struct {
-	lock         *redlock.Lock // set by run, then read-only, like the others of this group
-	child        *child
-	term         *terminal
-	signals      <-chan os.Signal
-	routing      routing
-	stalls       *stallWatch
-	grace        time.Duration
-	guarded      bool                       // the pool has a restart guard
-	reason       func(*redlock.Lock) string // why its grace has begun
-	log          *cli.Logger
-	waitChildren bool // leftovers count as much as the command
+	lock    *redlock.Lock // set by run, then read-only, like the others of this group
+	child   *child
+	term    *terminal
+	signals <-chan os.Signal
+	routing routing
+	stalls  *stallWatch
+	grace   time.Duration
+	guarded bool                       // the pool has a restart guard
+	reason  func(*redlock.Lock) string // why its grace has begun
+	log     *cli.Logger
 
 	stage      stage
 	leftovers  leftovers
@@ -267,10 +266,11 @@ func (s *supervisor) noteKill() bool {
 	return true
 }
 
-// noteCutByLock records that the lock ends the job. Leftovers count only if the user waits for
-// them: a script may leave a tunnel behind, and has succeeded all the same.
+// noteCutByLock records that the lock ends the job. Leftovers count as the job only if they are
+// awaited: a leader whose command has exited must not campaign again for their sake.
 func (s *supervisor) noteCutByLock() {
-	s.endedByUs = s.endedByUs || s.stage == commandRuns || s.waitChildren
+	s.endedByUs = s.endedByUs || s.stage == commandRuns || s.leftovers.rule == awaitLeftovers
+	s.noteCutBySignal(syscall.SIGTERM)
 }
 
 // remainder names what still runs, for a message.

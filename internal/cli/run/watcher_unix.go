@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -81,7 +82,7 @@ func (w *watcher) run() int {
 	if started.PID == 0 {
 		return cli.ExitOK
 	}
-	w.job.group, w.job.root = started.PID, findProcess(os.Getpid())
+	w.job.group, w.job.root, w.job.commandIsSu = started.PID, findProcess(os.Getpid()), isSu(filepath.Base(order.Path))
 	go w.killWhenDue(order)
 
 	// 2. Report its stops and its exit.
