@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/examples/move"
@@ -297,11 +299,21 @@ func within(t *testing.T, d time.Duration) context.Context {
 func overlap(t *testing.T, first, second move.Locker, patience time.Duration) (both bool) {
 	t.Helper()
 	name := "payout:" + rand.Text()
+	var refusal error
 	require.NoError(t, first.Do(within(t, time.Minute), name, func(context.Context) error {
-		_ = second.Do(within(t, patience), name, func(context.Context) error { both = true; return nil })
+		refusal = second.Do(within(t, patience), name, func(context.Context) error { both = true; return nil })
 		return nil
 	}))
-	require.NoError(t, second.Do(within(t, 20*time.Second), name, func(context.Context) error { return nil }))
+	take := func() error {
+		return second.Do(within(t, 20*time.Second), name, func(context.Context) error { return nil })
+	}
+	err := take()
+	// redsync's random tries can outlast the grace. That is interrupted work for an outer lock,
+	// which then stays for a second grace: just as long as Locks waits.
+	if errors.Is(refusal, redsync.ErrFailed) && errors.Is(err, redlock.ErrHeld) {
+		err = take()
+	}
+	require.NoError(t, err)
 	return both
 }
 
