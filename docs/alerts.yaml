@@ -4,20 +4,18 @@
 groups:
   - name: redlock
     rules:
-      # The alerts read these three series, so keep them first and in the same group.
-      - record: redlock:quorum
-        # Earlier versions do not export their quorum, and are assumed to need a majority.
-        expr: redlock_quorum or floor(count without (redlock_node) (redlock_node_votes) / 2) + 1
+      # The alerts read these two series, so keep them first and in the same group.
       - record: redlock:lasting_spare_votes
         # The votes beyond the quorum. The series exists only while nodes that have had no vote for a minute leave none to spare.
         # So a server that is back within 10 s pages nobody, as its restart delay takes 45 s. A longer reboot or a replacement
         # can page: docs/operations.md says what to silence.
         expr: >-
-          sum without (redlock_node) (redlock_node_votes) - redlock:quorum
+          sum without (redlock_node) (redlock_node_votes) - redlock_quorum
           and
           count without (redlock_node) (max_over_time(redlock_node_votes[1m]) == 0 and last_over_time(redlock_node_votes[1m] offset 1m) == 0)
-          >= count without (redlock_node) (redlock_node_votes) - redlock:quorum
+          >= count without (redlock_node) (redlock_node_votes) - redlock_quorum
       - record: redlock:calls_failing
+        # The last release also exports the label outcome, so the sums drop it.
         # Calls have lacked a quorum at seven checks in a row, which span three minutes, and no outage of the nodes explains it.
         # The counter leaves out callers who give up early. They count only if no call gets an answer in time.
         expr: >-

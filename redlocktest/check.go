@@ -15,17 +15,17 @@ import (
 
 // The rules that a history must keep.
 const (
-	RuleExclusive = "exclusive" // no two clients have a lock of one resource at the same time
-	RuleFences    = "fences"    // fences rise
-	RuleStore     = "store"     // the store lost no update
-	RuleHonest    = "honest"    // losses are reported in time, and have a cause
-	RuleClean     = "clean"     // nothing is left on the nodes
+	ruleExclusive = "exclusive" // no two clients have a lock of one resource at the same time
+	ruleFences    = "fences"    // fences rise
+	ruleStore     = "store"     // the store lost no update
+	ruleHonest    = "honest"    // losses are reported in time, and have a cause
+	ruleClean     = "clean"     // nothing is left on the nodes
 )
 
 // Violation is a broken rule, with the fewest records that show it. The checks return it as their
 // error; find it with errors.As.
 type Violation struct {
-	Rule    string
+	Rule    string   // "exclusive", "fences", "store", "honest" or "clean", after the check
 	Text    string   // what is wrong, in a sentence
 	Records []Record // the records that show it, and no others, in the order of At
 	More    int      // how many other violations of the rule there are
@@ -107,24 +107,16 @@ type CheckOption func(*checkOptions)
 type checkOptions struct {
 	slack  time.Duration
 	window time.Duration // 0: the default, which depends on the lock
-	nodes  int           // 0: unknown
 	finals map[string]int64
 }
 
-// WithSlack sets how late a loss may be reported without a measured reason. The default is 50 ms.
-// In virtual time, use 0.
-func WithSlack(d time.Duration) CheckOption { return func(o *checkOptions) { o.slack = d } }
+// withSlack sets how late a loss may be reported without a measured reason. The default is 50 ms.
+func withSlack(d time.Duration) CheckOption { return func(o *checkOptions) { o.slack = d } }
 
 // WithCauseWindow sets how long after its end a fault may still cost a lock. This is the TTL plus
 // the restart delay. The default is two and a half times the longest validity that the lock had,
 // which is enough for a delay of one TTL.
 func WithCauseWindow(d time.Duration) CheckOption { return func(o *checkOptions) { o.window = d } }
-
-// WithNodes sets the number of nodes. Then a fault of nodes explains a loss only if it left no
-// majority at some moment. A fault with Node and Client is one of their connection, and counts as
-// that node. A node that came back empty has no vote until its restart delay is over, so record
-// [Healed] then. By default, a fault of any node explains a loss.
-func WithNodes(n int) CheckOption { return func(o *checkOptions) { o.nodes = n } }
 
 // WithFinal sets what the store has for resource after the last write. It must be the value of that
 // write.
@@ -208,7 +200,7 @@ func (h *History) CheckStore(opts ...CheckOption) error { return h.run(opts, (*a
 // The end of a lease or of the longest hold needs no other cause if it comes at the deadline, not
 // before.
 func (h *History) CheckHonest(slack time.Duration, opts ...CheckOption) error {
-	return h.run(append([]CheckOption{WithSlack(slack)}, opts...), (*analysis).honest)
+	return h.run(append([]CheckOption{withSlack(slack)}, opts...), (*analysis).honest)
 }
 
 // CheckClean checks that [History.FindLeftovers] found no key.

@@ -22,7 +22,7 @@ func (c *analysis) clean() *Violation {
 	if len(left) == 0 {
 		return nil
 	}
-	return &Violation{Rule: RuleClean, Text: fmt.Sprintf("a key of %s is left on %s", quoted(left[0].Resources), left[0].Node),
+	return &Violation{Rule: ruleClean, Text: fmt.Sprintf("a key of %s is left on %s", quoted(left[0].Resources), left[0].Node),
 		Records: c.recordsOfLeftover(left[0]), More: len(left) - 1}
 }
 

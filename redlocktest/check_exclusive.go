@@ -64,7 +64,7 @@ func (c *analysis) beyondLimit() *Violation {
 	for _, s := range c.spans {
 		if r := s.acquired; r.Permit < 0 || r.Permit >= max(1, r.Permits) {
 			text := fmt.Sprintf("%s got permit %d of %s, which has only %d", r.Client, r.Permit, quoted(r.Resources), max(1, r.Permits))
-			return &Violation{Rule: RuleExclusive, Text: text, Records: []Record{r}}
+			return &Violation{Rule: ruleExclusive, Text: text, Records: []Record{r}}
 		}
 	}
 	return nil
@@ -84,7 +84,7 @@ func overlap(resource string, a, b *span) *Violation {
 	zero := a.acquired.At
 	text := fmt.Sprintf("two clients had the lock of %s at the same time: %s until %s, %s from %s", lockName(resource),
 		a.acquired.Client, relativeTime(zero, a.end()), b.acquired.Client, relativeTime(zero, b.acquired.At))
-	return &Violation{Rule: RuleExclusive, Text: text, Records: append(records, b.acquired)}
+	return &Violation{Rule: ruleExclusive, Text: text, Records: append(records, b.acquired)}
 }
 
 // wasValid returns whether the lock was valid when Lock returned. It was not if the process was

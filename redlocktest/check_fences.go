@@ -99,7 +99,7 @@ func fencesOf(resource string, holds []*span) (*Violation, int) {
 		return nil, 0 // this lock has no fences
 	}
 	if len(bare) > 0 {
-		return &Violation{Rule: RuleFences, Text: fmt.Sprintf("a lock of %s has no fence, but others have one: record all fences or none", lockName(resource)),
+		return &Violation{Rule: ruleFences, Text: fmt.Sprintf("a lock of %s has no fence, but others have one: record all fences or none", lockName(resource)),
 			Records: []Record{nearest(bare[0], fenced).acquired, bare[0].acquired}}, len(bare)
 	}
 	if len(fenced) <= smallHistory && hasOrder(fenced) {
@@ -224,7 +224,7 @@ func operations(holds []*span) []porcupine.Operation {
 }
 
 func orderViolation(resource string, holds []*span) *Violation {
-	v := &Violation{Rule: RuleFences, Text: fmt.Sprintf("the fences of %s do not rise from owner to owner: there is no possible order of these calls", lockName(resource))}
+	v := &Violation{Rule: ruleFences, Text: fmt.Sprintf("the fences of %s do not rise from owner to owner: there is no possible order of these calls", lockName(resource))}
 	if holds[0].acquired.Fence >= holds[1].acquired.Fence {
 		v.Text = fmt.Sprintf("the fences of %s do not rise: %d, then %d", lockName(resource), holds[0].acquired.Fence, holds[1].acquired.Fence)
 	}

@@ -10,7 +10,7 @@ import (
 func TestTheFencesShowAnOverlapToo(t *testing.T) {
 	records := []Record{acquired(10, 0, "a", "1", 1, 100), event(12, Checked, "a", "1"), acquired(20, 15, "b", "2", 2, 120),
 		event(30, Releasing, "a", "1"), event(35, Released, "a", "1"), event(40, Releasing, "b", "2")}
-	v := violation(t, historyOf(records...).CheckFences(), RuleFences)
+	v := violation(t, historyOf(records...).CheckFences(), ruleFences)
 	require.Equal(t, []Record{records[0], records[2], records[3]}, v.Records)
 	require.Contains(t, v.Text, "no possible order")
 }
@@ -24,7 +24,7 @@ func TestALongCallIsComparedWithAllOthers(t *testing.T) {
 	// The frozen call comes after the tenth of those locks.
 	frozen := func(fence uint64) Record { return acquired(1500, 101, "frozen", "f", fence, 102) }
 	require.NoError(t, historyOf(append(records, frozen(101))...).CheckFences())
-	v := violation(t, historyOf(append(records, frozen(50))...).CheckFences(), RuleFences)
+	v := violation(t, historyOf(append(records, frozen(50))...).CheckFences(), ruleFences)
 	require.Len(t, v.Records, 2)
 	require.Equal(t, "f", v.Records[1].Hold)
 }
@@ -41,7 +41,7 @@ func TestViolationsInLongHistoriesAreFound(t *testing.T) {
 	for i := 1; i < n; i++ {
 		before := records[2*i].Fence
 		records[2*i].Fence = uint64(i)
-		v := violation(t, historyOf(records...).CheckFences(), RuleFences)
+		v := violation(t, historyOf(records...).CheckFences(), ruleFences)
 		require.Len(t, v.Records, 2, i)
 		require.Equal(t, itoa(i-1), v.Records[0].Hold)
 		records[2*i].Fence = before

@@ -46,7 +46,7 @@ func (c *analysis) checkLateness(s *span) *Violation {
 	if excused := s.frozen + s.delay; excused > 0 {
 		text += fmt.Sprintf("; pauses and late timers explain %v of that", excused)
 	}
-	return &Violation{Rule: RuleHonest, Text: text, Records: s.lossRecords()}
+	return &Violation{Rule: ruleHonest, Text: text, Records: s.lossRecords()}
 }
 
 // lossRecords returns the acquire, the record with the last deadline, and the loss.
@@ -81,7 +81,7 @@ func (c *analysis) checkReported(s *span, causes *causes) *Violation {
 	if s.lastDeadline.Kind != Acquired {
 		records = append(records, s.lastDeadline)
 	}
-	return &Violation{Rule: RuleHonest, Records: append(records, last),
+	return &Violation{Rule: ruleHonest, Records: append(records, last),
 		Text: fmt.Sprintf("%s was never told that it lost %s, and was still there %v after the deadline",
 			s.acquired.Client, quoted(s.acquired.Resources), last.At-due)}
 }
@@ -100,7 +100,7 @@ func (c *analysis) checkValidity(s *span, causes *causes) *Violation {
 			records = append(records, s.lastDeadline)
 		}
 	}
-	return &Violation{Rule: RuleHonest, Records: append(records, r), Text: fmt.Sprintf("the lock of %s on %s said that it was valid %v after the deadline",
+	return &Violation{Rule: ruleHonest, Records: append(records, r), Text: fmt.Sprintf("the lock of %s on %s said that it was valid %v after the deadline",
 		s.acquired.Client, quoted(s.acquired.Resources), r.At-deadline)}
 }
 
@@ -120,14 +120,11 @@ func (c *analysis) checkCause(s *span, causes *causes) *Violation {
 	}
 	to := s.loss.At
 	from := min(to, s.lossDue()) - window
-	if causes.explains(s.acquired.Client, from, to, c.nodes) || causes.wasPaused(s.acquired.Client, from, to, s.validity/4) {
+	if causes.explains(s.acquired.Client, from, to) || causes.wasPaused(s.acquired.Client, from, to, s.validity/4) {
 		return nil
 	}
 	text := fmt.Sprintf("%s lost %s without a cause: there was no fault in the last %v", s.acquired.Client, quoted(s.acquired.Resources), window)
-	if c.nodes > 0 {
-		text += fmt.Sprintf(" that left no majority of %d nodes", c.nodes)
-	}
-	return &Violation{Rule: RuleHonest, Text: text, Records: s.lossRecords()}
+	return &Violation{Rule: ruleHonest, Text: text, Records: s.lossRecords()}
 }
 
 // causes are the faults and pauses of a run.
@@ -169,35 +166,10 @@ func newCauses(c *analysis) *causes {
 }
 
 // explains returns whether the faults between from and to can have cost the client a lock.
-func (ca *causes) explains(client string, from, to time.Duration, nodes int) bool {
+func (ca *causes) explains(client string, from, to time.Duration) bool {
 	begun, _ := slices.BinarySearchFunc(ca.faults, to+1, func(f faultPeriod, at time.Duration) int { return cmp.Compare(f.At, at) })
-	var broken []faultPeriod // faults of nodes between from and to
 	for i := begun - 1; i >= 0 && ca.latestEnd[i] >= from; i-- {
-		f := ca.faults[i]
-		switch {
-		case f.until < from:
-		case f.Client != "" && f.Client != client:
-		case f.Node == "" || nodes == 0:
-			return true
-		default: // of a node, or of the client's connection to it
-			f.At = max(f.At, from)
-			broken = append(broken, f)
-		}
-	}
-	return noMajority(broken, nodes)
-}
-
-// noMajority returns whether the faults left no majority at some moment. If there is such a moment,
-// one of the faults begins then.
-func noMajority(broken []faultPeriod, nodes int) bool {
-	for _, begun := range broken {
-		names := map[string]bool{}
-		for _, f := range broken {
-			if f.At <= begun.At && begun.At <= f.until {
-				names[f.Node] = true
-			}
-		}
-		if len(names) > nodes-(nodes/2+1) {
+		if f := ca.faults[i]; f.until >= from && (f.Client == "" || f.Client == client) {
 			return true
 		}
 	}

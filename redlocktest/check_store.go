@@ -47,7 +47,7 @@ func (c *analysis) store() *Violation {
 // values that nobody got.
 func storeOf(resource string, wrote, unknown []Record, final int64, finalKnown bool) *Violation {
 	broken := func(records []Record, format string, args ...any) *Violation {
-		return &Violation{Rule: RuleStore, Text: fmt.Sprintf("the store of %q ", resource) + fmt.Sprintf(format, args...), Records: records}
+		return &Violation{Rule: ruleStore, Text: fmt.Sprintf("the store of %q ", resource) + fmt.Sprintf(format, args...), Records: records}
 	}
 	slices.SortStableFunc(wrote, func(a, b Record) int { return cmp.Compare(a.Value, b.Value) })
 	unsure := newUnknownWrites(unknown)

@@ -157,179 +157,179 @@ func TestViolationsShowTheFewestRecords(t *testing.T) {
 		"two at the same time": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(12, Checked, "a", "1"), acquired(20, 15, "b", "2", 2, 120),
 				event(30, Releasing, "a", "1"), event(35, Released, "a", "1"), event(40, Releasing, "b", "2")},
-			rule: RuleExclusive, piece: []int{0, 2, 3}, text: "a until +20ms, b from +10ms",
+			rule: ruleExclusive, piece: []int{0, 2, 3}, text: "a until +20ms, b from +10ms",
 		},
 		"one of several resources": {
 			records: []Record{multi(acquired(10, 0, "a", "1", 1, 100)), acquired(20, 15, "b", "2", 2, 120),
 				event(30, Releasing, "a", "1"), event(40, Releasing, "b", "2")},
-			rule: RuleExclusive, piece: []int{0, 1, 2},
+			rule: ruleExclusive, piece: []int{0, 1, 2},
 		},
 		"renewed after it was another's": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)), acquired(150, 140, "b", "2", 2, 250),
 				event(195, Lost, "a", "1", until(190), text(LeaseEnded)), event(200, Releasing, "b", "2")},
-			rule: RuleExclusive, piece: []int{0, 1, 2, 3},
+			rule: ruleExclusive, piece: []int{0, 1, 2, 3},
 		},
 		"seen valid, whatever the deadline says": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), acquired(110, 105, "b", "2", 2, 250), event(120, Checked, "a", "1"),
 				event(130, Releasing, "b", "2")},
-			rule: RuleExclusive, piece: []int{0, 1, 2},
+			rule: ruleExclusive, piece: []int{0, 1, 2},
 		},
 		"still valid when it was unlocked": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), acquired(110, 105, "b", "2", 2, 250), event(120, Releasing, "a", "1", until(150)),
 				event(130, Releasing, "b", "2")},
-			rule: RuleExclusive, piece: []int{0, 1, 2},
+			rule: ruleExclusive, piece: []int{0, 1, 2},
 		},
 		"the one in between ends first": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 900), event(900, Releasing, "a", "1"), acquired(20, 15, "b", "2", 2, 120), event(30, Releasing, "b", "2"),
 				acquired(40, 35, "c", "3", 3, 120), event(50, Releasing, "c", "3")},
-			rule: RuleExclusive, piece: []int{0, 1, 2}, text: "1 more",
+			rule: ruleExclusive, piece: []int{0, 1, 2}, text: "1 more",
 		},
 		"another told of nothing before it was killed": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), acquired(20, 15, "b", "2", 2, 120), event(30, ClientEnded, "a", ""), event(30, ClientEnded, "b", "")},
-			rule:    RuleExclusive, piece: []int{0, 1, 2},
+			rule:    ruleExclusive, piece: []int{0, 1, 2},
 		},
 		"no end recorded, alive by a write": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 900), acquired(20, 15, "b", "2", 2, 900), event(30, WriteRefused, "a", "1"), event(40, Releasing, "b", "2")},
-			rule:    RuleExclusive, piece: []int{0, 1, 2}, text: "until +20ms",
+			rule:    ruleExclusive, piece: []int{0, 1, 2}, text: "until +20ms",
 		},
 		"no end recorded, alive by what else its client does": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(15, Extended, "a", "1", until(200)), acquired(150, 145, "b", "2", 2, 900),
 				event(160, Releasing, "b", "2"), event(220, Delayed, "a", "", from(0))},
-			rule: RuleExclusive, piece: []int{0, 1, 2, 4}, text: "until +190ms",
+			rule: ruleExclusive, piece: []int{0, 1, 2, 4}, text: "until +190ms",
 		},
 		"a reader and a writer at the same time": {
 			records: []Record{reads(acquired(10, 0, "a", "1", 1, 100)), reads(acquired(12, 0, "b", "2", 1, 100)), event(15, Releasing, "b", "2"),
 				acquired(20, 15, "c", "3", 2, 120), event(30, Releasing, "a", "1"), event(40, Releasing, "c", "3")},
-			rule: RuleExclusive, piece: []int{0, 3, 4},
+			rule: ruleExclusive, piece: []int{0, 3, 4},
 		},
 		"a writer without a higher fence than a reader before": {
 			records: []Record{reads(acquired(10, 0, "a", "1", 7, 100)), event(15, Releasing, "a", "1"), event(16, Released, "a", "1"),
 				acquired(20, 18, "b", "2", 7, 120), event(30, Releasing, "b", "2")},
-			rule: RuleFences, piece: []int{0, 3}, text: "7, then 7",
+			rule: ruleFences, piece: []int{0, 3}, text: "7, then 7",
 		},
 		"the same fence twice": {
 			records: []Record{acquired(10, 0, "a", "1", 7, 100), event(20, Releasing, "a", "1"), acquired(30, 25, "b", "2", 7, 120), event(40, Releasing, "b", "2")},
-			rule:    RuleFences, piece: []int{0, 2}, text: `the fences of "r" do not rise: 7, then 7`,
+			rule:    ruleFences, piece: []int{0, 2}, text: `the fences of "r" do not rise: 7, then 7`,
 		},
 		"a lower fence, of a call that began before": {
 			records: []Record{acquired(10, 0, "a", "1", 7, 100), event(20, Releasing, "a", "1"), acquired(30, 1, "b", "2", 6, 120), event(40, Releasing, "b", "2")},
-			rule:    RuleFences, piece: []int{0, 2}, text: "7, then 6",
+			rule:    ruleFences, piece: []int{0, 2}, text: "7, then 6",
 		},
 		"a lower fence long after": {
 			records: []Record{acquired(10, 0, "a", "1", 7, 100), event(20, Releasing, "a", "1"), acquired(30, 25, "b", "2", 8, 120), event(40, Releasing, "b", "2"),
 				acquired(50, 45, "c", "3", 6, 120), event(60, Releasing, "c", "3")},
-			rule: RuleFences, piece: []int{2, 4},
+			rule: ruleFences, piece: []int{2, 4},
 		},
 		"two that found the same value": {
 			records: []Record{wrote(1, 0, "1", 1, 1), wrote(3, 2, "1", 1, 2), wrote(5, 4, "2", 2, 2)},
-			rule:    RuleStore, piece: []int{1, 2}, text: "the same value",
+			rule:    ruleStore, piece: []int{1, 2}, text: "the same value",
 		},
 		"an old owner's write": {
 			records: []Record{wrote(1, 0, "2", 2, 1), wrote(3, 2, "1", 1, 2)},
-			rule:    RuleStore, piece: []int{0, 1}, text: "fence 1 after one with fence 2",
+			rule:    ruleStore, piece: []int{0, 1}, text: "fence 1 after one with fence 2",
 		},
 		"a value that nobody wrote": {
 			records: []Record{wrote(1, 0, "1", 1, 1), wrote(3, 2, "1", 1, 2), wrote(5, 4, "2", 2, 4)},
-			rule:    RuleStore, piece: []int{1, 2}, text: "from 2 to 4",
+			rule:    ruleStore, piece: []int{1, 2}, text: "from 2 to 4",
 		},
 		"more than the unknown ones explain": {
 			records: []Record{wrote(1, 0, "1", 1, 1), unsureWrite(2, "1", 1), wrote(4, 3, "2", 2, 3), wrote(6, 5, "2", 2, 5)},
-			rule:    RuleStore, piece: []int{2, 3}, text: "from 3 to 5",
+			rule:    ruleStore, piece: []int{2, 3}, text: "from 3 to 5",
 		},
 		"an unknown one explains once": {
 			records: []Record{wrote(1, 0, "1", 1, 1), unsureWrite(2, "1", 1), wrote(4, 3, "1", 1, 3), wrote(6, 5, "1", 1, 5)},
-			rule:    RuleStore, piece: []int{2, 3},
+			rule:    ruleStore, piece: []int{2, 3},
 		},
 		"an unknown one of a later owner explains nothing": {
 			records: []Record{wrote(1, 0, "1", 1, 1), wrote(4, 3, "2", 2, 3), unsureWrite(9, "3", 3)},
-			rule:    RuleStore, piece: []int{0, 1},
+			rule:    ruleStore, piece: []int{0, 1},
 		},
 		"values against time": {
 			records: []Record{wrote(10, 9, "1", 1, 2), wrote(20, 15, "1", 1, 1)},
-			rule:    RuleStore, piece: []int{0, 1}, text: "had ended before it began",
+			rule:    ruleStore, piece: []int{0, 1}, text: "had ended before it began",
 		},
 		"told late": {
 			records: []Record{fault(5, text("cut")), acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)),
 				event(300, Lost, "a", "1", until(190), text("no quorum"))},
-			rule: RuleHonest, piece: []int{1, 3}, text: "110ms after the deadline",
+			rule: ruleHonest, piece: []int{1, 3}, text: "110ms after the deadline",
 		},
 		"told late, by the deadline that was recorded": {
 			records: []Record{fault(5, text("cut")), acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)),
 				event(300, Lost, "a", "1", until(180), text("no quorum"))},
-			rule: RuleHonest, piece: []int{1, 2, 3},
+			rule: ruleHonest, piece: []int{1, 2, 3},
 		},
 		"told later than its delay": {
 			records: []Record{fault(5, text("cut")), acquired(10, 0, "a", "1", 1, 100), event(200, Lost, "a", "1", until(100), text("no quorum")),
 				event(250, Delayed, "a", "", from(150), late(49)), event(260, Delayed, "b", "", from(150), late(500)),
 				event(99, Delayed, "a", "", from(20), late(500)), event(400, Delayed, "a", "", from(201), late(500))},
-			rule: RuleHonest, piece: []int{1, 2}, text: "explain 49ms of that",
+			rule: ruleHonest, piece: []int{1, 2}, text: "explain 49ms of that",
 		},
 		"told later than its freeze": {
 			records: []Record{fault(5, text("cut")), acquired(10, 0, "a", "1", 1, 100), event(300, Frozen, "a", "", from(50)),
 				event(360, Lost, "a", "1", until(100), text("no quorum"))},
-			rule: RuleHonest, piece: []int{1, 3}, text: "explain 200ms of that",
+			rule: ruleHonest, piece: []int{1, 3}, text: "explain 200ms of that",
 		},
 		"never told": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)), event(150, Checked, "a", "1"),
 				event(900, NodeEvent, "a", "", text("back")), event(901, NodeEvent, "b", "", text("back"))},
-			rule: RuleHonest, piece: []int{0, 1, 3}, text: "never told",
+			rule: ruleHonest, piece: []int{0, 1, 3}, text: "never told",
 		},
 		"never told, and given back": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)), event(900, Releasing, "a", "1"),
 				event(901, Released, "a", "1")},
-			rule: RuleHonest, piece: []int{0, 1, 2}, text: "was still there 710ms after the deadline",
+			rule: ruleHonest, piece: []int{0, 1, 2}, text: "was still there 710ms after the deadline",
 		},
 		"never told, and killed long after": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(300, WriteRefused, "a", "1"), event(900, ClientEnded, "a", ""), event(950, NodeEvent, "a", "")},
-			rule:    RuleHonest, piece: []int{0, 1}, text: "was still there 200ms after the deadline",
+			rule:    ruleHonest, piece: []int{0, 1}, text: "was still there 200ms after the deadline",
 		},
 		"never told, later than its freeze": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(300, Frozen, "a", "", from(50)), event(360, Releasing, "a", "1")},
-			rule:    RuleHonest, piece: []int{0, 2}, text: "was still there 260ms after the deadline",
+			rule:    ruleHonest, piece: []int{0, 2}, text: "was still there 260ms after the deadline",
 		},
 		"told late, and names a deadline itself": {
 			records: []Record{fault(5, text("cut")), acquired(10, 0, "a", "1", 1, 100), event(300, Lost, "a", "1", until(300), text("no quorum"))},
-			rule:    RuleHonest, piece: []int{1, 2}, text: "110ms after the deadline",
+			rule:    ruleHonest, piece: []int{1, 2}, text: "110ms after the deadline",
 		},
 		"a lease that is over before its end": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(60, Extended, "a", "1", until(160)), event(150, Lost, "a", "1", until(150), text(LeaseEnded))},
-			rule:    RuleHonest, piece: []int{0, 1, 2}, text: "without a cause",
+			rule:    ruleHonest, piece: []int{0, 1, 2}, text: "without a cause",
 		},
 		"a longest hold that is over before its end": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(50, Lost, "a", "1", until(160), text(MaxHoldReached))},
-			rule:    RuleHonest, piece: []int{0, 1}, text: "without a cause",
+			rule:    ruleHonest, piece: []int{0, 1}, text: "without a cause",
 		},
 		"valid after the deadline that it names": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(50, Checked, "a", "1", until(100)), event(102, Checked, "a", "1", until(100)),
 				event(103, Releasing, "a", "1")},
-			rule: RuleHonest, piece: []int{0, 2}, text: "2ms after the deadline",
+			rule: ruleHonest, piece: []int{0, 2}, text: "2ms after the deadline",
 		},
 		"valid after any deadline that it can have had": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(90, Extended, "a", "1", until(190)), event(345, Checked, "a", "1"),
 				event(345, Lost, "a", "1", until(345), text("no quorum")), fault(5, text("cut")), event(200, Checked, "a", "1")},
-			rule: RuleHonest, piece: []int{0, 1, 2}, text: "55ms after the deadline",
+			rule: ruleHonest, piece: []int{0, 1, 2}, text: "55ms after the deadline",
 		},
 		"lost without any fault": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(100, Lost, "a", "1", until(100), text("no quorum"))},
-			rule:    RuleHonest, piece: []int{0, 1}, text: "without a cause",
+			rule:    ruleHonest, piece: []int{0, 1}, text: "without a cause",
 		},
 		"lost long after the fault": {
 			records: []Record{fault(5, text("cut")), healed(6, text("cut")), acquired(300, 290, "a", "1", 1, 400),
 				event(400, Lost, "a", "1", until(400), text("no quorum")), fault(401, text("cut"))},
-			rule: RuleHonest, piece: []int{2, 3}, text: "no fault in the last 250ms",
+			rule: ruleHonest, piece: []int{2, 3}, text: "no fault in the last 250ms",
 		},
 		"lost by another client's fault": {
 			records: []Record{event(5, Fault, "b", "", text("SIGSTOP")), acquired(10, 0, "a", "1", 1, 100), event(100, Lost, "a", "1", until(100), text("no quorum"))},
-			rule:    RuleHonest, piece: []int{1, 2},
+			rule:    ruleHonest, piece: []int{1, 2},
 		},
 		"a key that is left": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(40, Releasing, "a", "1"), event(41, Released, "a", "1"),
 				event(900, Leftover, "", "1", on("n")), event(900, Leftover, "", "2", on("n"))},
-			rule: RuleClean, piece: []int{0, 1, 3}, text: "1 more",
+			rule: ruleClean, piece: []int{0, 1, 3}, text: "1 more",
 		},
 		"a key of nobody": {
 			records: []Record{acquired(10, 0, "a", "1", 1, 100), event(40, Releasing, "a", "1"), event(900, Leftover, "", "2", on("n"))},
-			rule:    RuleClean, piece: []int{2},
+			rule:    ruleClean, piece: []int{2},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -342,15 +342,15 @@ func TestViolationsShowTheFewestRecords(t *testing.T) {
 			require.Equal(t, historyOf(piece...).Records(), v.Records, v.Error())
 			require.Contains(t, v.Error(), c.text)
 			for rule, check := range map[string]func(*History) error{
-				RuleExclusive: (*History).CheckExclusive,
-				RuleFences:    (*History).CheckFences,
-				RuleStore:     func(h *History) error { return h.CheckStore() },
-				RuleHonest:    func(h *History) error { return h.CheckHonest(50 * ms) },
-				RuleClean:     (*History).CheckClean,
+				ruleExclusive: (*History).CheckExclusive,
+				ruleFences:    (*History).CheckFences,
+				ruleStore:     func(h *History) error { return h.CheckStore() },
+				ruleHonest:    func(h *History) error { return h.CheckHonest(50 * ms) },
+				ruleClean:     (*History).CheckClean,
 			} {
 				if rule == c.rule {
 					require.Error(t, check(h), "its own check finds it")
-				} else if c.rule != RuleExclusive || rule != RuleFences {
+				} else if c.rule != ruleExclusive || rule != ruleFences {
 					// The exception is there because porcupine finds an overlap, too.
 					require.NoError(t, check(h), "no other does")
 				}

@@ -57,7 +57,7 @@ func TestExpiryIsSeenPastTheFaults(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		_, found := n.Get("k")
 		require.False(t, found, "expired in the freeze")
-		require.Equal(t, NoKey, n.TTL("k"))
+		require.Equal(t, noKey, n.TTL("k"))
 		require.Empty(t, n.Keys())
 	})
 }
@@ -109,7 +109,7 @@ func TestAStepForwardExpiresKeysAndMovesTime(t *testing.T) {
 	require.NoError(t, err)
 	require.InDelta(t, time.Hour, time.Until(now), float64(time.Minute))
 	require.NoError(t, n.Restart())
-	require.InDelta(t, time.Hour, time.Until(n.Now()), float64(time.Minute), "the clock is the machine's, not the process's")
+	require.InDelta(t, time.Hour, time.Until(n.clock.now()), float64(time.Minute), "the clock is the machine's, not the process's")
 	requireJustStarted(t, n.Client())
 }
 
@@ -120,7 +120,7 @@ func TestAStepBackMakesKeysExpireLater(t *testing.T) {
 	n.Set("forever", "v", 0)
 	n.StepClock(-time.Hour)
 	require.InDelta(t, time.Hour+time.Minute, n.TTL("k"), float64(30*time.Second))
-	require.Equal(t, NoExpiry, n.TTL("forever"))
+	require.Equal(t, noExpiry, n.TTL("forever"))
 	// The step does not matter for keys that are set after it.
 	require.NoError(t, n.Client().Set(ctx, "k", "v", 20*time.Millisecond).Err())
 	eventually(t, func() bool { _, ok := n.Get("k"); return !ok }, "expired")

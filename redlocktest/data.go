@@ -10,8 +10,8 @@ type miniDB = *miniredis.Miniredis
 
 // Special results of [Node.TTL], as PTTL has them.
 const (
-	NoExpiry time.Duration = -1
-	NoKey    time.Duration = -2
+	noExpiry time.Duration = -1
+	noKey    time.Duration = -2
 )
 
 // Get returns the string at key, and whether there is one. All methods that read or write data
@@ -46,15 +46,15 @@ func (n *Node) Keys() []string {
 	return keys
 }
 
-// TTL returns the remaining time of a key, [NoExpiry] or [NoKey].
+// TTL returns the remaining time of a key: -1 if it never expires, and -2 if it does not exist.
 func (n *Node) TTL(key string) time.Duration {
-	ttl := NoKey
+	ttl := noKey
 	n.engine.Load().withData(func(m miniDB) {
 		if !m.Exists(key) {
 			return
 		}
 		if ttl = m.TTL(key); ttl == 0 {
-			ttl = NoExpiry
+			ttl = noExpiry
 		}
 	})
 	return ttl
@@ -71,13 +71,6 @@ func (n *Node) Set(key, value string, ttl time.Duration) {
 	})
 }
 
-// Del deletes a key, and returns whether it was there.
-func (n *Node) Del(key string) bool {
-	var was bool
-	n.engine.Load().withData(func(m miniDB) { was = m.Del(key) })
-	return was
-}
-
 // FlushAll deletes all keys. Loaded scripts stay, as on a real server.
 func (n *Node) FlushAll() {
 	e := n.engine.Load()
@@ -86,9 +79,6 @@ func (n *Node) FlushAll() {
 		e.markedKeyspaces = nil
 	})
 }
-
-// Now returns the time by the node's clock.
-func (n *Node) Now() time.Time { return n.clock.now() }
 
 // StepClock moves the node's clock by d. A step forward makes keys expire earlier, a step back
 // later, as on a real server. TIME and the uptime follow.

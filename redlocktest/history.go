@@ -23,7 +23,7 @@ type History struct {
 
 	mu      sync.Mutex // guards the fields below
 	records []Record
-	torn    int // skipped lines, see Torn
+	torn    int // skipped lines, see tornLines
 }
 
 // HistoryOption configures a [History].
@@ -81,9 +81,9 @@ func (h *History) Err() error {
 	return err
 }
 
-// Torn returns how many lines were skipped because their writer was killed in the middle of the
-// line.
-func (h *History) Torn() int {
+// tornLines returns how many lines were skipped because their writer was killed in the middle of
+// the line.
+func (h *History) tornLines() int {
 	if h.file != nil {
 		read, err := h.file.read()
 		if err != nil {

@@ -206,17 +206,18 @@ func (n *Node) RefuseNew(on bool) error {
 	if n.engine.Load() == nil {
 		return nil // a stopped node refuses all connections
 	}
-	return n.proxy.RefuseNew(on)
+	return n.proxy.refuseNew(on)
 }
 
 // Cut closes all open connections, see [Proxy.Cut].
 func (n *Node) Cut() { n.proxy.Cut() }
 
-// Pending returns how many bytes of requests the node has not read yet, see [Proxy.Pending].
-func (n *Node) Pending() int { return n.proxy.Pending() }
+// Pending returns how many bytes of requests have arrived that the node has not read yet.
+func (n *Node) Pending() int { return n.proxy.pending() }
 
-// Connections returns the number of connections, see [Proxy.Connections].
-func (n *Node) Connections() int { return n.proxy.Connections() }
+// Connections returns the number of connections. One that the client has closed counts while its
+// requests wait for a thaw.
+func (n *Node) Connections() int { return n.proxy.connections() }
 
 // DropReplies loses the replies to the next k requests of the given commands. The node executes
 // each of them, and then the connection breaks. Earlier replies of the same pipeline arrive. Later

@@ -90,7 +90,7 @@ func TestMethodsMayBeCalledAtTheSameTime(t *testing.T) {
 			n.Get("k")
 			n.TTL("k")
 			n.Keys()
-			n.Del("k")
+			n.del("k")
 			n.FlushAll()
 		},
 		func() {
@@ -99,7 +99,7 @@ func TestMethodsMayBeCalledAtTheSameTime(t *testing.T) {
 			n.Connections()
 			n.RunID()
 			n.URL()
-			n.Now()
+			n.clock.now()
 		},
 	}
 	c := bare(t, n.Addr(), func(o *redis.Options) { o.ReadTimeout = 20 * time.Millisecond })
@@ -117,4 +117,10 @@ func TestMethodsMayBeCalledAtTheSameTime(t *testing.T) {
 	wg.Wait()
 	require.NoError(t, n.Restart())
 	require.NoError(t, bare(t, n.Addr()).Ping(ctx).Err())
+}
+
+// del deletes a key, and returns whether it was there.
+func (n *Node) del(key string) (was bool) {
+	n.engine.Load().withData(func(m miniDB) { was = m.Del(key) })
+	return was
 }

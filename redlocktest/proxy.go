@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -31,8 +32,6 @@ type Proxy struct {
 	settings   linkSettings
 	blackHoles [2]bool      // by direction
 	drops      int          // how many replies to drop, and then cut the connection
-	silences   int          // how many replies to drop, and then answer nothing more
-	replays    int          // how many pieces of requests to send twice
 	random     *rand.Rand   // for the jitter; nil while there is none
 	listener   net.Listener // nil while connections are refused
 	links      map[*link]struct{}
@@ -144,15 +143,6 @@ func (p *Proxy) DropReplies(n int) {
 	p.drops = max(n, 0)
 }
 
-// SwallowReplies is [Proxy.DropReplies], but the connection stays open and silent. The server still
-// executes what the client sends there. Such a connection stays silent after SwallowReplies(0).
-// [Proxy.BlackHoleReplies], in contrast, cuts such connections when it ends.
-func (p *Proxy) SwallowReplies(n int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.silences = max(n, 0)
-}
-
 // Cut closes all open connections. Requests that have arrived are still executed. Replies under way
 // are lost.
 func (p *Proxy) Cut() {
@@ -213,9 +203,9 @@ func (p *Proxy) hangUp(forGood bool) bool {
 	return first
 }
 
-// Pending returns how many bytes of requests have arrived and were not passed on. With a frozen
+// pending returns how many bytes of requests have arrived and were not passed on. With a frozen
 // server, these would be in its sockets.
-func (p *Proxy) Pending() int {
+func (p *Proxy) pending() int {
 	n := 0
 	for _, l := range p.currentLinks() {
 		n += l.in.waiting()
@@ -223,9 +213,9 @@ func (p *Proxy) Pending() int {
 	return n
 }
 
-// Connections returns the number of connections. One that the client has closed counts while its
+// connections returns the number of connections. One that the client has closed counts while its
 // requests wait for a thaw.
-func (p *Proxy) Connections() int {
+func (p *Proxy) connections() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.links)
@@ -311,14 +301,9 @@ func (p *Proxy) change(f func(*linkSettings)) {
 func (p *Proxy) dropReply(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch {
-	case !l.out.isOpen():
-	case p.drops > 0:
+	if l.out.isOpen() && p.drops > 0 {
 		p.drops--
 		l.endReplies()
-	case p.silences > 0:
-		p.silences--
-		l.silenceReplies()
 	}
 }
 
@@ -355,39 +340,19 @@ func pump(l *link, dial func(context.Context) (net.Conn, error)) {
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	// 3. Pass on replies until the server closes. That also ends the loop below.
-	var talk replayFilter
 	var replies sync.WaitGroup
 	defer replies.Wait()
 	replies.Go(func() {
 		defer func() { _ = l.Close() }()
-		passReplies(l, server, &talk)
+		_, _ = io.Copy(l, server)
 	})
 	// 4. Pass on requests. After the last one, the server executes them all and then closes.
 	for err == nil {
-		again := talk.request(buf[:n], l.proxy.takeReplay)
-		if _, err = server.Write(buf[:n]); err == nil && again {
-			_, err = server.Write(buf[:n])
-		}
-		if err == nil {
+		if _, err = server.Write(buf[:n]); err == nil {
 			n, err = l.Read(buf)
 		}
 	}
 	if half, ok := server.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
-	}
-}
-
-func passReplies(l *link, server net.Conn, talk *replayFilter) {
-	buf := make([]byte, readSize)
-	for {
-		n, err := server.Read(buf)
-		if pass := talk.reply(buf[:n]); len(pass) > 0 {
-			if _, werr := l.Write(pass); werr != nil {
-				return
-			}
-		}
-		if err != nil {
-			return
-		}
 	}
 }

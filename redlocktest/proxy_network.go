@@ -113,8 +113,8 @@ func (p *Proxy) isHalfOpen(l *link) bool {
 	return l.halfOpen
 }
 
-// RefuseNew(true) refuses new connections, and keeps the open ones. RefuseNew(false) ends that.
-func (p *Proxy) RefuseNew(on bool) error {
+// refuseNew(true) refuses new connections, and keeps the open ones. refuseNew(false) ends that.
+func (p *Proxy) refuseNew(on bool) error {
 	if !on {
 		return p.Refuse(false)
 	}

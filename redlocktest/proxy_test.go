@@ -35,7 +35,7 @@ func TestTheProxyFreezes(t *testing.T) {
 	p.Freeze()
 	c := dial(t, p.Addr())
 	c.send("SET k v", "SET l v")
-	eventually(t, func() bool { return p.Pending() > 0 }, "bytes arrive")
+	eventually(t, func() bool { return p.pending() > 0 }, "bytes arrive")
 	require.NoError(t, c.Close())
 	open := dial(t, p.Addr())
 	open.send("PING")
@@ -46,7 +46,7 @@ func TestTheProxyFreezes(t *testing.T) {
 	require.Equal(t, []string{"k", "l"}, n.Keys())
 }
 
-func TestTheProxyDropsAndSwallowsReplies(t *testing.T) {
+func TestTheProxyDropsReplies(t *testing.T) {
 	ctx := testContext(t)
 	p, n := startProxy(t)
 	p.DropReplies(1)
@@ -54,11 +54,6 @@ func TestTheProxyDropsAndSwallowsReplies(t *testing.T) {
 	c.send("SET a 1")
 	c.requireCut()
 	require.NoError(t, n.WaitRequests(ctx, "SET", 1))
-	p.SwallowReplies(1)
-	c = dial(t, p.Addr())
-	c.send("SET b 2")
-	require.NoError(t, n.WaitRequests(ctx, "SET", 2))
-	c.requireSilence()
 	require.NoError(t, bare(t, p.Addr()).Ping(ctx).Err())
 }
 
@@ -111,7 +106,7 @@ func TestAClosedProxyLeavesNoGoroutine(t *testing.T) {
 	eventually(t, func() bool { return n.Pending() > 0 }, "the target has it and is silent")
 	p.Freeze()
 	dial(t, p.Addr()).send("PING")
-	eventually(t, func() bool { return p.Pending() > 0 }, "the proxy has it")
+	eventually(t, func() bool { return p.pending() > 0 }, "the proxy has it")
 	require.NoError(t, p.Close())
 	c.requireCut()
 	require.NoError(t, p.Close(), "twice")
@@ -135,7 +130,7 @@ func TestAnInterceptedConnectionHasTheProxysFaults(t *testing.T) {
 	p.Freeze()
 	_, err = io.WriteString(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n")
 	require.NoError(t, err)
-	eventually(t, func() bool { return p.Pending() > 0 }, "bytes arrive")
+	eventually(t, func() bool { return p.pending() > 0 }, "bytes arrive")
 	require.Empty(t, n.Keys())
 	p.DropReplies(1)
 	p.Thaw()

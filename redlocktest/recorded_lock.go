@@ -14,7 +14,7 @@ import (
 // those of the Lock inside. Renewals and losses are recorded by themselves.
 type RecordedLock struct {
 	*redlock.Lock
-	recorder  *Recorder // this group is set by AddLock, then read-only
+	recorder  *Recorder // this group is set by addLock, then read-only
 	resources []string
 	hold      string // identifies it in the records
 

@@ -104,12 +104,12 @@ func (r *Recorder) acquire(resources []string, acquire func() (*redlock.Lock, er
 		r.Add(Record{Kind: Failed, Resources: resources, Began: began, Text: err.Error()})
 		return nil, err
 	}
-	return r.AddLock(l, began), nil
+	return r.addLock(l, began), nil
 }
 
-// AddLock records a lock that was not taken through the recorder. began is the time on
-// [History.Now] when the call began. Call AddLock as soon as you have the lock.
-func (r *Recorder) AddLock(lock *redlock.Lock, began time.Duration) *RecordedLock {
+// addLock records a lock that has just been acquired. began is the time on [History.Now] when the
+// call began.
+func (r *Recorder) addLock(lock *redlock.Lock, began time.Duration) *RecordedLock {
 	l := &RecordedLock{Lock: lock, recorder: r, resources: lock.Resources(), hold: lock.Token(), unlocked: make(chan struct{})}
 	reads := strings.HasPrefix(l.hold, protocol.ReaderMark)
 	if reads { // calls of one pool may share a token

@@ -162,7 +162,7 @@ func TestALossThatOnlyOneSignalReportsIsLate(t *testing.T) {
 			record(t, func(t *testing.T, h *recording) {
 				lock, err := h.open().Lock(t.Context(), "r", redlock.WithLease(5*time.Second))
 				require.NoError(t, err)
-				l := h.a.AddLock(lock, time.Second)
+				l := h.a.addLock(lock, time.Second)
 				l.mu.Lock()
 				l.ended = true // its own goroutine sees both signals; this test does not check it
 				l.mu.Unlock()

@@ -23,8 +23,7 @@ type aloneRules struct {
 
 	noSkip       bool // counters never advance
 	skipWithVote bool // they advance when the node gets its vote
-	// leap means that, as in older clients, counters advance by much more than a wait, once they
-	// are half a guard ahead.
+	// leap means that counters advance by much more than a wait, once they are half a guard ahead.
 	leap bool
 }
 

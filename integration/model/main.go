@@ -15,8 +15,7 @@
 //   - Voting: one replicated node, two clients; restarts, failovers, flushes, clock steps, init.
 //     One node suffices, because any two quorums share one. Search: exhaustive, 623 000 states.
 //   - Keyspace founding: pools of one and three nodes, init, two restarts. Search: exhaustive.
-//   - Stamps: short-lived and older clients, a wrong clock, old data. Search: exhaustive, 716 000
-//     states.
+//   - Stamps: short-lived clients, a wrong clock, old data. Search: exhaustive, 716 000 states.
 //   - A stock master: the only node, without min-replicas-to-write; a partition, and pools that come
 //     and go. Further runs show its limits. Search: exhaustive.
 //   - Bridging: 1 and 3 nodes; restarts, stale masters, readers, clock faults, revocation. Search:
@@ -25,10 +24,9 @@
 //   - Cluster: one slot, 2 to 5 masters: partitions, freezes, TAKEOVER, bridging; finished and
 //     abandoned migrations; one vote beside three; two halves with any promotions, 2 to 6 shards.
 //     Search: exhaustive.
-//   - Roster: two lists of 3 or 5 nodes; up to two empty restarts, bridging, founding, older
-//     clients, a lost majority; no clocks, names, or damaged or foreign rosters. Further runs show
-//     its limits. Search: exhaustive for 2 to 4 claims; with 5 nodes, only for some quorums of the
-//     holder.
+//   - Roster: two lists of 3 or 5 nodes; up to two empty restarts, bridging, founding, a lost
+//     majority; no clocks, names, or damaged or foreign rosters. Further runs show its limits.
+//     Search: exhaustive for 2 to 4 claims; with 5 nodes, only for some quorums of the holder.
 //   - Names: a server that answers under two names. Search: exhaustive.
 //   - Ownership and time: 1 and 3 nodes, two clients; restarts, failovers, lost keys, drift,
 //     waiters. Search: 2.8 million states; bounded for 5 nodes, and for unlimited failovers on 3.

@@ -8,7 +8,7 @@ import "slices"
 //
 // Processes come one after another, but the write of one may arrive at any later time. A sound
 // clock is up to stampSkew ahead of the true time. One machine's clock is wrong, and may be set
-// anew between any two readings. Older clients replace the nonce and ignore the stamp.
+// anew between any two readings. A stamp stays when its nonce is replaced.
 
 // stampRules say what runs on the machine with the wrong clock, and which rules of the protocol are
 // broken.
@@ -150,7 +150,7 @@ func stampRuns() []run {
 	return []run{
 		stampRun("safe", false, "a node and the clients share a wrong clock", stampRules{wrongNodes: 1, wrongClient: true}),
 		stampRun("safe/one-host", false, "all nodes share a wrong clock", stampRules{wrongNodes: stampNodes}),
-		stampRun("any-nonce", true, "a stamp counts for the nonce that an older client wrote after it", stampRules{anyNonce: true}),
+		stampRun("any-nonce", true, "a stamp counts for a nonce that was written after it", stampRules{anyNonce: true}),
 		stampRun("any-run", true, "a stamp counts after old data has brought it back", stampRules{anyRun: true}),
 		stampRun("no-checksum", true, "damaged digits are believed", stampRules{noChecksum: true}),
 		stampRun("reads-first", true, "the clocks are read before the nonce is seen", stampRules{readsFirst: true}),

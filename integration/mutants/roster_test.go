@@ -43,7 +43,7 @@ var rosterMutants = []mutant{
 	{"roster: only inspections read it",
 		one(seatSteps, "clock.Elapsed(s.readAt, now) < s.cfg.rosterTerm()/readsPerTerm && ", ""), evictionInRound},
 	{"roster: a claim needs no wait", one(rosterStatus, "stored && own.DelayOver:", "stored && n.Votes:"),
-		check{locktest, "TestAVoteWithoutASeatEndsNoWait/an older client", earlySeat}},
+		check{locktest, "TestAVoteWithoutASeatEndsNoWait/a stored vote", earlySeat}},
 	{"roster: the wait leaves the term out", one(seatSteps, "Failover: cfg.rosterTerm()}", "}"),
 		check{locktest, "TestAVoteWithoutASeatEndsNoWait/init on it alone", earlySeat}},
 	{"roster: one witness is enough", one(rosterWitness, "case vote >= t.majority:", "case vote+1 >= t.majority:"), witnessRule("one witness")},

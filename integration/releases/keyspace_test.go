@@ -154,6 +154,22 @@ func (k *keyspace) state() (all []map[string]string) {
 	return all
 }
 
+// fields returns a field of the node hash, from each server that has it.
+func (k *keyspace) fields(name string) (values []string) {
+	for _, fields := range k.state() {
+		if value, ok := fields[name]; ok {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// awaitReady waits until all nodes vote for a release.
+func (k *keyspace) awaitReady(r release, limit time.Duration) {
+	k.t.Helper()
+	k.redlock(r, "ready", "--wait", limit.String(), "--guard", k.guard.String(), "--failover", k.failover.String()).expect(0)
+}
+
 // awaitMarkers waits until the marker of every server ends with word.
 func (k *keyspace) awaitMarkers(word string) {
 	k.t.Helper()

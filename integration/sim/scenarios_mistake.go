@@ -50,9 +50,8 @@ func founderWithoutQuorum(s *stage) {
 	s.visit(s.holder)
 }
 
-// assumedGuard runs a command without --guard on servers that have only a fence counter, as
-// services of an earlier release leave it if they have no guard. Then a client that was given one
-// turns it on.
+// assumedGuard runs a command without --guard on servers that have only a fence counter, which
+// shows that their services have no guard. Then a client that was given one turns it on.
 func assumedGuard(s *stage) {
 	stripe := pick(s.r, fence.StripeNames[:])
 	for _, n := range s.nodes {

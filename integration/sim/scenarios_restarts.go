@@ -113,8 +113,8 @@ func clocksCorrected(s *stage) {
 	s.visit(s.holder)
 }
 
-// badStamp damages the stamps of waiting nodes, or lets an older client begin their wait anew. That
-// may cost one more wait.
+// badStamp damages the stamps of waiting nodes, or replaces their nonces and leaves the stamps.
+// That may cost one more wait.
 func badStamp(s *stage) {
 	nodes := s.restartAtLeast(s.plan.Need)
 	_ = s.guest().job(try())

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -18,7 +19,7 @@ const step = 30 * time.Second
 
 // timeline is what one pool exports, and which page must fire meanwhile.
 type timeline struct {
-	quorum int      // 0 if it is not exported, as by earlier versions
+	quorum int      // 0 for a majority
 	votes  []string // by node: 1, 0, or _ while there is no such series
 	calls  string   // x while calls fail for lack of a quorum; empty if nobody calls
 	pages  string   // S if locks have stopped, R for the risk that they will, and . for no page
@@ -186,9 +187,7 @@ func (tl timeline) series(pool string, scrape time.Duration) (all []object) {
 			return strings.Replace(string(c), "_", "stale", 1)
 		})
 	}
-	if tl.quorum > 0 {
-		add("redlock_quorum", "", tl.pages, func(rune) any { return tl.quorum })
-	}
+	add("redlock_quorum", "", tl.pages, func(rune) any { return cmp.Or(tl.quorum, len(tl.votes)/2+1) })
 	if failed := 0; tl.calls != "" {
 		add("redlock_no_quorum_total", "", tl.calls, func(c rune) any {
 			if c == 'x' {

@@ -98,8 +98,8 @@ func tryInit(ps Peers) error {
 	return voters.Init(bg, clients, "lock:")
 }
 
-// voteAsOlderClient gives x the vote that like has, without a seat.
-func voteAsOlderClient(x, like *peer.Faulty) {
+// voteWithoutSeat gives x the vote that like has, without a seat.
+func voteWithoutSeat(x, like *peer.Faulty) {
 	settings, _, _ := strings.Cut(like.Marker(), " run=")
 	x.Do(func() { x.Fields["marker"] = settings + " run=" + x.Run + "-" + x.Promoted + " votes" })
 }

@@ -6,11 +6,11 @@
 --   GUARD_ON, GUARD_OFF, GUARD_TENTATIVE
 --   GUARD_UNKNOWN  no client has left a trace
 --
--- Earlier releases do not write GUARD_FIELD. With a guard they leave a stamp, or the erased note of redlock init; without one, only counters.
+-- Stored data may lack GUARD_FIELD. Then a stamp, or the erased note of redlock init, shows a guard, and counters alone show that there is none.
 
 local fields = redis.call('HMGET', KEYS[1], MARKER_FIELD, GUARD_FIELD, SINCE_FIELD, NOTE_FIELD)
 local marker, guard, stamp, note = fields[1], fields[2], fields[3], fields[4]
-if guard == GUARD_TENTATIVE then -- earlier releases leave it there when they replace the nonce
+if guard == GUARD_TENTATIVE then -- it holds only for a new nonce; stored data may have it beside a later marker
   return string.find(marker or '', NEW_PATTERN) and guard or GUARD_ON
 elseif marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
   return GUARD_ON

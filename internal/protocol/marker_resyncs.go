@@ -15,8 +15,8 @@ import (
 // names the process alone: the count is the process's, and a master that its replicas have left
 // forgets its promotion.
 //
-// Earlier releases know only the first field, and take a master's vote if it lags behind sync_full.
-// So we keep it current, and its text as it is.
+// The first field shows that the others are about this process, and that its statistics have not
+// been reset. Clients of the last release notice no fail-back without it.
 const (
 	fullResyncsField   = "resyncs"
 	deniedResyncsField = "denied"
@@ -91,14 +91,13 @@ func (r Resyncs) Followed(s StoredResyncs) time.Time {
 // DeniedSince returns how many denials are not accounted for; 0 if nothing is stored about this
 // process.
 //
-// An earlier release accounts for a denial by the count of full copies alone. Each denial leads to
-// such a copy, so no more denials are new than copies are.
+// Each denial leads to a full copy, so no more denials are new than copies are. That matters for
+// stored data that has only the count of copies, or in which the count of denials lags behind.
 func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	full, ok := r.parseField(s[fullResyncsField])
 	if !ok {
 		return 0
 	}
-	// The count is 0 if only earlier releases have used the master.
 	denied, _ := r.parseField(s[deniedResyncsField])
 
 	// A count that has fallen shows a CONFIG RESETSTAT, after which all denials are new.

@@ -12,7 +12,7 @@ import (
 )
 
 // The fields of a node's state hash, beside the fence counters. Clients compare the marker's text,
-// so new state needs a field of its own, which earlier clients ignore.
+// so new state needs a field of its own, or a rolling deploy would shut clients out.
 const (
 	MarkerField = "marker"
 	NoteField   = "note"

@@ -12,10 +12,9 @@
 -- A machine that vanishes seems to listen on, and may have many places. To summon them in turn
 -- would block the key for the patience of each. So an overdue summons starts a roll call: the other
 -- waiters get a probe, and their patience runs out together. Each is still judged by its own note.
--- One note for a process would not do, because older clients would not delete it, and a live
--- process leaves some offers unanswered.
+-- One note for a process would not do, because a live process leaves some offers unanswered.
 --
--- The waiters of older clients have no patience, and do not answer. They leave the queue when they are woken.
+-- A stored queue may have names without a patience, on which the arithmetic would raise an error. Such a waiter leaves the queue when it is woken.
 
 local rollCalled -- the key of this call's last roll call: many woken readers may be overdue at once
 

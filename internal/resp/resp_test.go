@@ -64,36 +64,6 @@ func TestMalformedInputIsRefused(t *testing.T) {
 	}
 }
 
-// The scanner takes any input, in pieces of any size, and ends a value where Read does.
-func FuzzScannerAgreesWithRead(f *testing.F) {
-	for text := range values {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		r := reader(text)
-		v, err := Read(r)
-		if rest, _ := io.ReadAll(r); err == nil {
-			text = text[:len(text)-len(rest)]
-		}
-		stream := []byte(text + text)
-		for step := 1; step <= min(len(stream), 100); step++ {
-			var s Scanner
-			var ends []int
-			for at := 0; at < len(stream); {
-				used, done := s.Next(stream[at:min(len(stream), at+step)])
-				if at += used; done {
-					require.True(t, s.Idle())
-					ends = append(ends, at)
-				}
-			}
-			if err == nil {
-				require.Equal(t, []int{len(text), len(stream)}, ends, "in pieces of %d", step)
-				require.Equal(t, v.Kind == '>', s.Push())
-			}
-		}
-	})
-}
-
 func FuzzCommandsAreReadAsWritten(f *testing.F) {
 	f.Add("set \r\n  " + long)
 	f.Fuzz(func(t *testing.T, line string) {

@@ -50,7 +50,7 @@ const (
 	// applies.
 	EntryFirst     Entry = iota + 1
 	entrySuccessor       // it has to outlast the locks of an earlier run, known or not
-	// The unnamed value is like entrySuccessor; the release a034721 stores it for a new address.
+	// The unnamed value is like entrySuccessor; stored rosters may have it for a new address.
 	_
 	// entryContender is like entrySuccessor, after another address has evicted the server: clients
 	// have different lists.

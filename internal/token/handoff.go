@@ -21,8 +21,8 @@ type Handoff struct {
 	Permit, Permits int      // which permit of how many; both 0 unless the resource is a semaphore
 }
 
-// permitFormat follows the name of a semaphore. Older clients take it for a reserved name, and
-// refuse the string.
+// permitFormat follows the name of a semaphore. It is a reserved name, so no resource can be
+// mistaken for it.
 const permitFormat = protocol.Reserved + protocol.PermitPart + "%d/%d"
 
 // Encode returns the string for pools of this keyspace.

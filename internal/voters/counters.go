@@ -152,9 +152,8 @@ const reasonCountersAhead = reason.Text("its fence counters are more than a rest
 //
 // If the clocks agree to within a guard, the server's clock passes the lost fences during the
 // restart delay, and nothing is to do. Counters that are further ahead stem from a wrong clock, or
-// from an older client that has added an hour. All stripes then advance to the highest one plus the
-// length of the delay: more would increase their lead, and fences would fall after a later loss of
-// all data.
+// were stored with a lead. All stripes then advance to the highest one plus the length of the
+// delay: more would increase their lead, and fences would fall after a later loss of all data.
 func (cfg *config) jumpAhead(stripes map[string]string, micros uint64) bool {
 	highest := uint64(0)
 	for _, counter := range stripes {

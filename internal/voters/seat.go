@@ -24,7 +24,7 @@ import (
 //
 // This file connects one node to the pool's roster.SeatTable, and seat_steps.go and seat_write.go
 // send the commands. The delay for a seat runs beside that for the marker, and not as a part of it,
-// because clients of earlier releases know only the marker.
+// because a marker can have its vote before the server has a seat, as after redlock init.
 
 const (
 	// minRosterTerm keeps a pool with an F of 0 from reading the roster with every batch.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/report"
 	"github.com/redlock/redlock/redlocktest"
-	"github.com/redlock/redlock/redlocktest/report"
 )
 
 // line is one number of the summary with its name.

@@ -45,6 +45,7 @@ tests:
   - name: one of five servers has no vote
     interval: 30s
     input_series:
+      - {series: 'redlock_quorum{instance="a"}', values: '3x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '0x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '1x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="3"}', values: '1x40'}
@@ -56,6 +57,7 @@ tests:
   - name: two of five servers have no vote
     interval: 30s
     input_series:
+      - {series: 'redlock_quorum{instance="a"}', values: '3x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '0x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '0x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="3"}', values: '1x40'}
@@ -69,6 +71,7 @@ tests:
   - name: three servers are restarted in turn
     interval: 30s
     input_series:
+      - {series: 'redlock_quorum{instance="a"}', values: '2x40'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '0 0 1 1 1 1 1x34'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '1 1 0 0 1 1 1x34'}
       - {series: 'redlock_node_votes{instance="a",redlock_node="3"}', values: '1 1 1 1 0 0 1x34'}
@@ -104,7 +107,9 @@ tests:
 
   - name: the only server has no vote
     interval: 30s
-    input_series: [{series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x10 0x40'}]
+    input_series:
+      - {series: 'redlock_quorum{instance="a"}', values: '1x50'}
+      - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x10 0x40'}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 6m30s, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/report"
 	"github.com/redlock/redlock/redlocktest"
-	"github.com/redlock/redlock/redlocktest/report"
 )
 
 // account says what has failed in a scenario, and what that did to the user's services. It comes

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/redlocktest/report"
+	"github.com/redlock/redlock/internal/report"
 )
 
 // evidence says what a verdict is about, and where it ends. The terminal, the page and the JSON all

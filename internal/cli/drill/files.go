@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/report"
 	"github.com/redlock/redlock/redlocktest"
-	"github.com/redlock/redlock/redlocktest/report"
 )
 
 // The files that a drill writes.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/report"
 	"github.com/redlock/redlock/redlocktest"
-	"github.com/redlock/redlock/redlocktest/report"
 	"github.com/spf13/cobra"
 )
 

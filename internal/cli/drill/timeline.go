@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/redlocktest/report"
+	"github.com/redlock/redlock/internal/report"
 )
 
 // Columns of a timeline.

@@ -32,7 +32,7 @@ func main() {
 		fmt.Println(lock.Fence())
 	} else {
 		lock = must(pool.MultiLock(ctx, flag.Args()))
-		fmt.Printf("%d\n%s\n", lock.Fence(), must(lock.Handoff(ctx, time.Minute)))
+		fmt.Printf("%d\n%s\n", lock.Fence(), must(lock.Handoff(ctx, max(*ttl, time.Minute))))
 	}
 	must(io.Copy(io.Discard, os.Stdin))
 	if err := lock.Unlock(ctx); err != nil {

@@ -1,10 +1,6 @@
 // Package report draws a history of locks as one web page. The page needs no network, scripts or
 // fonts, so you can send it, print it, and read it on a phone.
 //
-//	f, err := os.Create("report.html")
-//	...
-//	err = report.Write(f, history, report.Options{Title: "Last night", Err: history.Check()})
-//
 // Time goes from left to right. Each node has a row that shows its faults, and whether clients
 // reached it and let it vote. Each client has a row that shows when it held a lock, how much time
 // was left at each moment, and its renewals, losses, failed tries and writes.
@@ -21,6 +17,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -84,7 +81,7 @@ type Page struct {
 // Write writes a page about one history. It returns an error if w fails, or if the history's file
 // cannot be read.
 func Write(w io.Writer, h *redlocktest.History, opts Options) error {
-	return WriteAll(w, cmp.Or(opts.Title, "History"), "", []Section{{h, opts}})
+	return Page{Title: cmp.Or(opts.Title, "History"), Sections: []Section{{h, opts}}}.Write(w)
 }
 
 //go:embed page.css
@@ -142,11 +139,6 @@ type drawn struct {
 type name struct {
 	Name, Under string
 	Style       template.CSS
-}
-
-// WriteAll writes a page about several histories, one below the other.
-func WriteAll(w io.Writer, title, text string, sections []Section) error {
-	return Page{Title: title, Text: text, Sections: sections}.Write(w)
 }
 
 // Write writes the page. It returns an error if w fails, or if a history's file cannot be read.
@@ -246,20 +238,10 @@ func violationsOf(err error) (found []*redlocktest.Violation) {
 }
 
 func nameAll(names map[string]string, text string) string {
-	for _, node := range slices.Backward(slices.SortedFunc(mapKeys(names), func(a, b string) int { return cmp.Compare(len(a), len(b)) })) {
+	for _, node := range slices.Backward(slices.SortedFunc(maps.Keys(names), func(a, b string) int { return cmp.Compare(len(a), len(b)) })) {
 		text = strings.ReplaceAll(text, node, names[node])
 	}
 	return text
-}
-
-func mapKeys(m map[string]string) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for k := range m {
-			if !yield(k) {
-				return
-			}
-		}
-	}
 }
 
 // factsOf returns the most important numbers.

@@ -258,7 +258,7 @@ func TestAnEmptyHistoryIsAPage(t *testing.T) {
 
 func TestSeveralHistoriesShareAPage(t *testing.T) {
 	var b strings.Builder
-	require.NoError(t, WriteAll(&b, "Both", "", []Section{{story1(), Options{Title: "one", Promises: []Promise{{"x", false}}}}, {story1(), Options{Title: "two"}}}))
+	require.NoError(t, Page{Title: "Both", Sections: []Section{{story1(), Options{Title: "one", Promises: []Promise{{"x", false}}}}, {story1(), Options{Title: "two"}}}}.Write(&b))
 	require.Len(t, picturesOf(b.String()), 2)
 	require.Contains(t, b.String(), `<a href="#s1">one</a></th><td><span class="bad">`)
 	require.Contains(t, b.String(), `<a href="#s2">two</a></th><td><span class="good">`)
