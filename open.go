@@ -110,23 +110,16 @@ func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
 	return redis.NewClient(sentinel.Options(cmp.Or(o, new(redis.FailoverOptions))))
 }
 
-// parseURLs turns Open's URLs into nodes, and adds any warnings about them to o.
+// parseURLs turns Open's URLs into nodes.
 func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	urls = slices.Clone(urls)
 	// Addresses and passwords outlive the call, and the caller may reuse their bytes.
 	for i, u := range urls {
 		urls[i] = strings.Clone(u)
 	}
-	nodes, warnings, err := target.ParseURLs(urls)
+	nodes, err := target.ParseURLs(urls)
 	if err != nil {
 		return nil, err
-	}
-	// The error does not quote the entry, which may be a misplaced password.
-	if i := slices.IndexFunc(urls, func(u string) bool { return !strings.Contains(u, ":") }); i >= 0 {
-		return nil, reason.Format("node %d of %d: it has neither a scheme nor a port: write host:port, or redis://host", i+1, len(urls))
-	}
-	for _, w := range warnings {
-		o.warnings = append(o.warnings, usageError("%w", w))
 	}
 	return target.FromURLs(nodes, o.prefix, o.votes)
 }

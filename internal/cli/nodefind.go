@@ -80,7 +80,7 @@ func Resolve(ctx context.Context, name string) (addrs []string) {
 
 func parseName(name string) endpoint {
 	name = strings.TrimSpace(name)
-	if n, err := target.ParseURL(name); err == nil && target.WithScheme(name) == name {
+	if n, err := target.ParseURL(name); err == nil && target.HasScheme(name) {
 		name = n.Addrs()[0]
 	}
 	return parseEndpoint(name)

@@ -55,8 +55,7 @@ func (s *NodeFlags) Read() (NodeList, error) {
 		Cert:   cmp.Or(s.tls.Cert, os.Getenv(envCert)),
 		Key:    cmp.Or(s.tls.Key, os.Getenv(envKey)),
 	}
-	_, list.Warnings, err = target.ParseNamedURLs(list.URLs, list.name)
-	if err != nil {
+	if _, err = target.ParseNamedURLs(list.URLs, list.name); err != nil {
 		return NodeList{}, ExitWith(ExitUsage, err)
 	}
 	return list, nil
@@ -71,7 +70,7 @@ func (s *NodeFlags) entries() (entries []nodelist.Entry, err error) {
 	case s.file != "":
 		return readNodesFile(s.file)
 	case hasPassword(strings.Join(s.list, ",")):
-		return nil, Usagef("--nodes has a password, which ps shows to every user of this machine: %s", s.passwordHint())
+		return nil, Usagef("--nodes has a login or a password, which ps shows to every user of this machine: %s", s.passwordHint())
 	case len(s.list) > 0:
 		source = "--nodes"
 		entries, err = nodelist.Split(strings.Join(s.list, "\n"))
@@ -118,17 +117,14 @@ func (s *NodeFlags) passwordHint() string {
 	return "put the URLs into a file for --nodes-file"
 }
 
-// urlStart matches where a URL in a list can begin.
-var urlStart = regexp.MustCompile(`(^|[,;\s])["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
+var (
+	// socketPath matches the URL of a socket without a login, up to its query.
+	socketPath = regexp.MustCompile(`unix:(///|/\w)[^\s,;:?]*`)
+	// login matches an @ in a URL or an address, or a parameter with a password.
+	login = regexp.MustCompile(`(?is):.*@|@.*:\d|(password|auth)(\[\w*\])?=`)
+)
 
-// hasPassword returns whether a list of URLs has a password: a colon before an @, or password=. A
-// password may have unencoded commas and slashes, so parsing the URLs could miss it. This checks
-// the whole text, and returns true if in doubt.
-func hasPassword(list string) bool {
-	for _, entry := range urlStart.Split(list, -1) {
-		if at := strings.LastIndex(entry, "@"); at >= 0 && strings.Contains(entry[:at], ":") {
-			return true
-		}
-	}
-	return strings.Contains(strings.ToLower(list), "password=")
-}
+// hasPassword returns whether a list of nodes may have a password. Any login counts, because many
+// clients take a lone word before the @ for the password. A password may have unencoded commas and
+// slashes, so parsing the URLs could miss it.
+func hasPassword(list string) bool { return login.MatchString(socketPath.ReplaceAllString(list, "")) }

@@ -26,17 +26,21 @@ func TestPasswordsInAListAreSeen(t *testing.T) {
 		"unix://user:secret@/tmp/s",
 		"redis://a:6379?password=secret",
 		"redis://a:6379?x=1&PassWord=secret",
+		"redis://a?auth[]=secret",
+		"redis://secret@a",
+		"redis://sec/ret@a",
+		"secret@a:6379",
+		"unix://secret@/tmp/s",
+		"unix:///tmp/s,secret@b:6379",
 	} {
 		require.True(t, hasPassword(list), list)
 	}
 	for _, list := range []string{
 		"a:6379,b:6379",
 		"redis://a:6379,redis://b:6379,c:6379",
-		"redis://user@a:6379,redis://user@b:6379",
-		"a:6379 redis://user@b:6379",
-		`["redis://user@a:6379";"redis://user@b:6379"]`,
+		"me@example.com",
 		"rediss://[::1]:6379/2?protocol=2",
-		"unix:///tmp/a@b.sock",
+		"a:1,unix:///tmp/a@b.sock,unix:/tmp/c@d.sock?db=1",
 	} {
 		require.False(t, hasPassword(list), list)
 	}
@@ -64,10 +68,10 @@ func TestNodesComeFromOneSource(t *testing.T) {
 		s    NodeFlags
 		want []string
 	}{
-		{"environment", NodeFlags{UseEnv: true}, []string{"redis://c:3", "redis://u:p@d:4", "redis://e:5"}},
+		{"environment", NodeFlags{UseEnv: true}, []string{"c:3", "redis://u:p@d:4", "e:5"}},
 		{"environment that does not count", NodeFlags{}, nil},
-		{"flag before environment", NodeFlags{list: []string{"a:1,unix:///s", "b:2"}, UseEnv: true}, []string{"redis://a:1", "unix:///s", "redis://b:2"}},
-		{"file before environment", NodeFlags{file: file, UseEnv: true}, []string{"redis://u:p%23w@a:1", "redis://b:2"}},
+		{"flag before environment", NodeFlags{list: []string{"a:1,unix:///s", "b:2"}, UseEnv: true}, []string{"a:1", "unix:///s", "b:2"}},
+		{"file before environment", NodeFlags{file: file, UseEnv: true}, []string{"redis://u:p%23w@a:1", "b:2"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := c.s.Read()
@@ -88,7 +92,7 @@ func TestPortsWithoutTheirHostAreRefusedFromEverySource(t *testing.T) {
 	t.Setenv(EnvNodes, list)
 	for _, s := range []NodeFlags{{UseEnv: true}, {list: []string{list}}, {list: strings.Split(list, ",")}, {file: file}} {
 		_, err := s.Read()
-		require.ErrorContains(t, err, "give each port its host")
+		require.ErrorContains(t, err, "neither a scheme nor a port")
 	}
 }
 
@@ -108,10 +112,8 @@ func TestMessagesAboutAFileNameTheLine(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "hunter2")
 	}
-	list, err := read("a:1\n\na:1\nb:1")
-	require.NoError(t, err)
-	require.Len(t, list.Warnings, 1)
-	require.Regexp(t, "line 3 .* has the same address as .*line 1 ", list.Warnings[0])
+	_, err := read("a:1\n\na:1\nb:1")
+	require.Regexp(t, "line 3 .* has the same address as .*line 1 ", err)
 }
 
 func TestAHugeFileIsRefusedUnread(t *testing.T) {
@@ -128,8 +130,8 @@ func TestAHugeFileIsRefusedUnread(t *testing.T) {
 }
 
 func TestEveryPasswordOfAListIsRedacted(t *testing.T) {
-	n := Nodes{List: NodeList{URLs: []string{"redis://u:p%40w@a:1", "redis+sentinel://:s@a:1?master_name=m&password=x%2By"}}}
-	require.Equal(t, "*** *** *** *** *** user a:1 says", n.Redact("p%40w p@w s x%2By x+y user a:1 says"))
+	n := Nodes{List: NodeList{URLs: []string{"redis://u:p%40w@a:1", "redis+sentinel://:s@a:1?master_name=m&password=x%2By", "lone@b:1"}}}
+	require.Equal(t, "*** *** *** *** *** *** user a:1 says", n.Redact("p%40w p@w s x%2By x+y lone user a:1 says"))
 }
 
 func TestMessagesNameFlags(t *testing.T) {

@@ -12,10 +12,9 @@ import (
 
 // NodeList is what the user says about the nodes. A drill also sends it to a process of its own.
 type NodeList struct {
-	URLs     []string
-	TLS      TLSFiles
-	Prefix   string  // of the keys; it decides which slots of a cluster vote
-	Warnings []error `json:"-"` // about likely mistakes; the command must show them
+	URLs   []string
+	TLS    TLSFiles
+	Prefix string // of the keys; it decides which slots of a cluster vote
 
 	file  string // where the URLs are from, if from a file
 	lines []int  // of each URL in that file
@@ -24,14 +23,14 @@ type NodeList struct {
 func newNodeList(entries []nodelist.Entry, file string) NodeList {
 	l := NodeList{file: file}
 	for _, e := range entries {
-		l.URLs, l.lines = append(l.URLs, target.WithScheme(e.Text)), append(l.lines, e.Line)
+		l.URLs, l.lines = append(l.URLs, e.Text), append(l.lines, e.Line)
 	}
 	return l
 }
 
 // name says where the user finds URL i.
 func (l NodeList) name(i int) string {
-	if l.file == "" || l.lines[i] == 0 {
+	if l.file == "" {
 		return fmt.Sprintf("node %d of %d", i+1, len(l.URLs))
 	}
 	return fmt.Sprintf("node %d of %d (line %d of %s)", i+1, len(l.URLs), l.lines[i], l.file)
@@ -75,7 +74,7 @@ func (l NodeList) targets(entries []target.URL) ([]target.Target, error) {
 
 // Parse returns the entries of the list, with the certificates. Its errors never quote a URL.
 func (l NodeList) Parse() ([]target.URL, error) {
-	nodes, _, err := target.ParseNamedURLs(l.URLs, l.name)
+	nodes, err := target.ParseNamedURLs(l.URLs, l.name)
 	if err != nil {
 		return nil, ExitWith(ExitUsage, err)
 	}

@@ -130,7 +130,7 @@ func (n *Nodes) Close() {
 func (n *Nodes) Redact(text string) string {
 	var secrets []string
 	for _, entry := range n.List.URLs {
-		for _, found := range passwordInURL.FindAllStringSubmatch(entry, -1) {
+		for _, found := range passwordInURL.FindAllStringSubmatch(target.WithScheme(entry), -1) {
 			inLogin, _ := url.PathUnescape(found[1])
 			inQuery, _ := url.QueryUnescape(found[2])
 			_, recoded, _ := strings.Cut(url.UserPassword("", inLogin).String(), ":")
@@ -140,4 +140,5 @@ func (n *Nodes) Redact(text string) string {
 	return reason.Hide(text, secrets...)
 }
 
-var passwordInURL = regexp.MustCompile(`//[^:/?]*:([^/?]*)@|[?&]password=([^&]*)`)
+// passwordInURL also matches a lone word before the @, which many clients take for the password.
+var passwordInURL = regexp.MustCompile(`//(?:[^:/?]*:)?([^/?]*)@|[?&]password=([^&]*)`)

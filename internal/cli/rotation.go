@@ -67,9 +67,7 @@ func (r *rotation) follow(i int) target.URL {
 		n.Sentinel.Dialer = dialer
 		n.Sentinel.CredentialsProvider = func() (string, string) { now := r.login(i).Sentinel; return now.Username, now.Password }
 	default:
-		if n.Server.Dialer == nil { // an impossible address has one that refuses
-			n.Server.Dialer = dialer
-		}
+		n.Server.Dialer = dialer
 		n.Server.CredentialsProvider = func() (string, string) { now := r.login(i).Server; return now.Username, now.Password }
 	}
 	return n
@@ -97,7 +95,7 @@ func (r *rotation) readNode(i int) (*target.URL, error) {
 		return nil, err
 	}
 	list := newNodeList(entries, r.list.file)
-	nodes, _, err := target.ParseNamedURLs(list.URLs, list.name)
+	nodes, err := target.ParseNamedURLs(list.URLs, list.name)
 	if err != nil {
 		return nil, err
 	}

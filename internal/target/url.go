@@ -17,8 +17,6 @@ type URL struct {
 	Sentinel *redis.FailoverOptions
 	Cluster  *redis.ClusterOptions
 	Votes    int // of a cluster; 0 if its URL does not say
-
-	doubt error // what is probably a mistake, but leaves a list that can lock
 }
 
 // Addrs returns the address of a server, the seeds of a cluster, or the addresses of the Sentinels.
@@ -47,17 +45,15 @@ func clone[T any](p *T) *T {
 }
 
 const (
-	errEmpty    = reason.Text("it is empty; write host:port or redis://host:port")
-	errSyntax   = reason.Text("its URL does not parse: write redis://user:password@host:port/db, with one port and the password percent-encoded")
+	errSyntax   = reason.Text("its URL does not parse: " + serverForm + ", one port, and the password percent-encoded")
 	errScheme   = reason.Text("its URL must start with redis://, unix://, redis+cluster:// or redis+sentinel://; write rediss for TLS")
 	errFragment = reason.Text("its URL has a #; in a password write it as %23")
-	errDatabase = reason.Text("its URL must end in a database number, as in redis://host:port/0")
+	errQuery    = reason.Text("the query of its URL does not parse: percent-encode every special character of a password")
+	errDatabase = reason.Text("its path must be a database number, as in /0; in a password write / as %2F")
+	errTwoDBs   = reason.Text("its URL names two databases, and clients differ on which counts: leave one out")
 )
 
-var (
-	hasScheme = regexp.MustCompile(`(?i)://|^(unix|rediss?):/`)
-	schemes   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
-)
+var schemes = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
 
 // ParseURL reads one node, with or without blanks around it:
 //
@@ -72,29 +68,35 @@ var (
 // go-redis, a user and a password before the host of a Sentinel URL are those of the Sentinels.
 func ParseURL(text string) (URL, error) {
 	// 1. Make it a URL.
-	if text = strings.TrimSpace(text); text == "" {
-		return URL{}, errEmpty
+	text = strings.TrimSpace(text)
+	name, _, _ := strings.Cut(strings.ToLower(WithScheme(text)), ":")
+	scheme := schemes.FindStringSubmatch(name)
+	if name != "unix" && scheme == nil {
+		return URL{}, cureForScheme(name)
+	}
+	if err := checkEntry(text); err != nil {
+		return URL{}, err
 	}
 	u, err := url.Parse(WithScheme(text))
 	if err != nil {
 		return URL{}, errSyntax
 	}
-	scheme := schemes.FindStringSubmatch(u.Scheme)
 	overTLS := scheme != nil && scheme[1] == "s"
 	dropNeedless(u, overTLS)
+	_, badQuery := url.ParseQuery(u.RawQuery) // go-redis would drop the parameters that do not parse
 	switch {
-	case u.Scheme != "unix" && scheme == nil:
-		return URL{}, errScheme
 	case u.Fragment != "":
 		return URL{}, errFragment
-	case !IsGroup(text) && checkQuery(u) != nil && passwordInQuery.MatchString(u.RawQuery):
-		return URL{}, errSyntax
-	case u.Scheme == "unix":
+	case badQuery != nil:
+		return URL{}, errQuery
+	case slices.ContainsFunc([]string{u.User.Username(), u.Path, u.Query().Get("master_name")}, parameter.MatchString):
+		return URL{}, errSetting // messages show the last two
+	}
+	if err := checkParameters(u, overTLS); err != nil {
+		return URL{}, err
+	}
+	if u.Scheme == "unix" {
 		return parseSocket(u)
-	case strings.Contains(u.Host, "="):
-		return URL{}, errSetting
-	case !HasScheme(text) && hasListSyntax(u.Hostname()):
-		return URL{}, errHost
 	}
 
 	// 2. Let go-redis read it, under a scheme that it knows.
@@ -102,9 +104,6 @@ func ParseURL(text string) (URL, error) {
 	if strings.HasSuffix(u.Host, "]") {
 		// go-redis 9.21 would put an IPv6 address without a port into brackets twice.
 		u.Host += ":6379"
-	}
-	if scheme[2] != "cluster" && !slices.Contains([]string{"", "0", "1", "false", "true"}, u.Query().Get("skip_verify")) {
-		return URL{}, cureFor([]string{"skip_verify"}, overTLS) // go-redis 9.21 would take it for false
 	}
 	switch scheme[2] {
 	case "cluster":
@@ -115,40 +114,36 @@ func ParseURL(text string) (URL, error) {
 	return parseServer(u)
 }
 
-// HasScheme returns whether an entry is a URL, and not host:port.
-func HasScheme(entry string) bool { return hasScheme.MatchString(entry) }
-
-// WithScheme puts redis:// before an entry that has no scheme.
-func WithScheme(entry string) string {
-	if HasScheme(entry) {
-		return entry
+// cureForScheme says what to write in the place of another client's scheme.
+func cureForScheme(scheme string) error {
+	switch {
+	case strings.HasSuffix(scheme, "sentinel"):
+		return reason.Text(sentinelForm)
+	case strings.HasSuffix(scheme, "socket"):
+		return reason.Text(socketForm)
 	}
-	return "redis://" + entry
+	return errScheme
 }
 
 func parseSocket(u *url.URL) (URL, error) {
 	o, err := redis.ParseURL(u.String())
 	switch {
-	// go-redis ignores a host, and the path would then begin with the rest of a password.
-	case strings.TrimSpace(u.Path) == "", u.Host != "" && strings.Contains(u.Path, "@/"):
+	// After a password with a slash, the path would begin with the rest of that password.
+	case strings.TrimSpace(u.Path) == "", strings.Contains(u.Path, "@/"):
 		return URL{}, reason.Text(socketForm)
 	case err != nil:
 		return URL{}, blameParameter(*u, parses(redis.ParseURL))
 	}
-	return URL{Server: o, doubt: checkQuery(u)}, nil
+	return URL{Server: o}, nil
 }
 
 func parseServer(u *url.URL) (URL, error) {
 	o, err := redis.ParseURL(u.String())
 	switch {
-	case err == nil && u.Hostname() == "":
-		return URL{Server: o, doubt: errNoHost + ", so it means this machine: if that is right, write localhost"}, nil
 	case err == nil:
-		return URL{Server: o, doubt: checkQuery(u)}, nil
+		return URL{Server: o}, checkHost(u)
 	case endsInDatabase(u):
 		return URL{}, blameParameter(*u, parses(redis.ParseURL))
-	case u.Host == "" && strings.HasPrefix(u.Path, "//"):
-		return URL{}, errScheme
 	case u.Host == "":
 		return URL{}, reason.Text(socketForm)
 	}
@@ -165,12 +160,4 @@ func endsInDatabase(u *url.URL) bool {
 // parses turns one of go-redis's parsers into a test.
 func parses[O any](parse func(string) (O, error)) func(string) bool {
 	return func(text string) bool { _, err := parse(text); return err == nil }
-}
-
-// checkQuery finds parameters that go-redis drops in silence.
-func checkQuery(u *url.URL) error {
-	if _, err := url.ParseQuery(u.RawQuery); err != nil {
-		return reason.Text("a part of its query is ignored: join parameters with &, and put redis:// before a node that follows")
-	}
-	return nil
 }

@@ -20,13 +20,13 @@ var groupURL = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
 // IsGroup returns whether an entry has the scheme of a cluster or of Sentinels.
 func IsGroup(entry string) bool { return groupURL.MatchString(entry) }
 
-func parseCluster(u *url.URL) (URL, error) {
-	query, err := checkGroup(u)
-	if err != nil {
+func parseCluster(u *url.URL) (_ URL, err error) {
+	if err := checkGroup(u); err != nil {
 		return URL{}, err
 	}
+	query := u.Query()
 
-	// 1. What go-redis would ignore or refuse.
+	// 1. What go-redis would ignore or refuse, in some versions or in all.
 	var n URL
 	for _, db := range append(query["db"], strings.Trim(u.Path, "/")) {
 		if strings.Trim(db, "0") != "" {
@@ -38,27 +38,26 @@ func parseCluster(u *url.URL) (URL, error) {
 			return URL{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
 		}
 	}
-	overTLS, skipVerify := u.Scheme == "rediss", false
-	if overTLS && query.Has("skip_verify") {
-		if skipVerify, err = strconv.ParseBool(query.Get("skip_verify")); err != nil {
-			return URL{}, cureFor([]string{"skip_verify"}, overTLS)
-		}
-	}
-	dropParameters(u, func(name, _ string) bool { return name == "db" || name == "votes" || overTLS && name == "skip_verify" })
+	overTLS := u.Scheme == "rediss"
+	dropParameters(u, func(name, _ string) bool {
+		return name == "db" || name == "votes" || overTLS && slices.Contains(switches, name)
+	})
 
 	// 2. The rest.
 	if n.Cluster, err = redis.ParseClusterURL(u.String()); err != nil {
 		return URL{}, blameParameter(*u, parses(redis.ParseClusterURL))
 	}
 	if c := n.Cluster.TLSConfig; c != nil {
-		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, skipVerify
-		shareServerName(c)
+		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, isOn(query, skipVerify)
+		if shareServerName(c); isOn(query, verifyNodeHost) {
+			c.ServerName = ""
+		}
 	}
 	return n, nil
 }
 
 func parseSentinel(u *url.URL) (URL, error) {
-	if _, err := checkGroup(u); err != nil {
+	if err := checkGroup(u); err != nil {
 		return URL{}, err
 	}
 	o, err := redis.ParseFailoverURL(u.String())
@@ -68,9 +67,7 @@ func parseSentinel(u *url.URL) (URL, error) {
 	case err != nil:
 		return URL{}, blameParameter(*u, parses(redis.ParseFailoverURL))
 	case o.MasterName == "":
-		return URL{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
-	case trailingSetting.MatchString(o.MasterName): // messages show the name
-		return URL{}, reason.Text("its master_name seems to include a password or another parameter: join parameters with &")
+		return URL{}, reason.Text("its URL must name the master, as in ?master_name=mymaster")
 	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
 		return URL{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
 	}
@@ -80,29 +77,18 @@ func parseSentinel(u *url.URL) (URL, error) {
 	return URL{Sentinel: o}, nil
 }
 
-// checkGroup checks the addresses of a group, and returns its query.
-func checkGroup(u *url.URL) (url.Values, error) {
-	query, err := url.ParseQuery(u.RawQuery) // go-redis would drop the parameters that do not parse
-	if err != nil {
-		return nil, reason.Text("the query of its URL does not parse; join parameters with &, and percent-encode every special character of a password")
+// checkGroup checks the addresses of a group.
+func checkGroup(u *url.URL) error {
+	addrs := u.Query()["addr"]
+	if len(addrs) > MaxNodes {
+		return reason.Format("its URL has %d addresses: give at most %d", len(addrs), MaxNodes)
 	}
-	switch {
-	case u.Hostname() == "":
-		return nil, errNoHost
-	case hasListSyntax(u.Hostname()):
-		return nil, errFurtherAddress
-	case u.Port() != "" && checkPort(u.Port()) != nil:
-		return nil, errPort
-	case len(query["addr"]) > MaxNodes:
-		return nil, reason.Format("its URL has %d addresses: give at most %d", len(query["addr"]), MaxNodes)
-	}
-	for _, addr := range query["addr"] {
-		host, port, err := net.SplitHostPort(addr)
-		if err != nil || host == "" || hasListSyntax(host) || checkPort(port) != nil {
-			return nil, errFurtherAddress
+	for _, addr := range addrs {
+		if further := (&url.URL{Host: addr}); further.Port() == "" || checkHost(further) != nil {
+			return errFurtherAddress
 		}
 	}
-	return query, nil
+	return checkHost(u)
 }
 
 const errFurtherAddress = reason.Text("each further address needs a parameter of its own, with a host and a port up to 65535, as in ?addr=host2:port&addr=host3:port")

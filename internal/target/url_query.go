@@ -40,11 +40,10 @@ var (
 
 	// asksForTLS matches the parameters that ask for no more than rediss:// does.
 	asksForTLS = regexp.MustCompile(`(?i)^(ssl_cert_reqs=(CERT_)?required|verifyPeer=FULL|` +
-		`(ssl|tls|ssl_check_hostname|ssl\[verify_peer(_name)?\])=(1|true|yes|on))$`)
+		`scheme=(tls|rediss)|(ssl|tls|ssl_check_hostname|ssl\[verify_peer(_name)?\])=(1|true|yes|on))$`)
 
-	// passwordInQuery matches a query that sets a password, or is what follows the ? of one. If such
-	// a query does not parse, go-redis drops it, and other pieces of the password may become hosts.
-	passwordInQuery = regexp.MustCompile(`(^|&)(password|auth)=|^([^=]*|[^=]*[^a-z_=][^=]*=.*)@`)
+	// aboutTLS matches the name of any setting of TLS.
+	aboutTLS = regexp.MustCompile(`(?i)ssl|tls|cert|verify`)
 )
 
 // dropNeedless removes the parameters that make no difference to a pool.
@@ -52,6 +51,39 @@ func dropNeedless(u *url.URL, overTLS bool) {
 	dropParameters(u, func(name, value string) bool {
 		return onlyTunes.MatchString(name+"="+value) || overTLS && asksForTLS.MatchString(name+"="+value)
 	})
+}
+
+// The switches of TLS. Only some versions of go-redis know the second, which is for a cluster.
+const skipVerify, verifyNodeHost = "skip_verify", "tls_verify_node_host"
+
+var switches = []string{skipVerify, verifyNodeHost}
+
+func isOn(query url.Values, name string) bool {
+	return query.Get(name) == "true" || query.Get(name) == "1"
+}
+
+// checkParameters refuses what go-redis would take in silence, or only in some of its versions. The
+// command has to agree with a service, whichever version each was built with.
+func checkParameters(u *url.URL, overTLS bool) error {
+	query := u.Query()
+	for _, name := range switches {
+		if !slices.Contains([]string{"", "0", "1", "false", "true"}, query.Get(name)) {
+			return cureFor([]string{name}, overTLS)
+		}
+	}
+	for _, name := range strings.Fields(emptyPasswords) {
+		if query.Has(name) {
+			return cureFor([]string{name}, overTLS)
+		}
+	}
+	databases := query["db"]
+	if db := strings.Trim(u.Path, "/"); db != "" && u.Scheme != "unix" {
+		databases = append(databases, db)
+	}
+	if len(slices.Compact(databases)) > 1 {
+		return errTwoDBs
+	}
+	return nil
 }
 
 // dropParameters empties parameters, so that the others keep their numbers for messages.
@@ -83,11 +115,12 @@ type cure struct {
 // The topology comes first, because it decides where the rest belongs.
 var cures = []cure{
 	{names: "redis_sentinel sentinel sentinel_master sentinelMasterId master_name name", advice: sentinelForm},
-	{names: "redis_cluster cluster addr votes", advice: "for a cluster, write redis+cluster://:password@host:port?addr=host2:port"},
-	{names: "host port path", advice: "write each server as redis://host:port"},
+	{names: "redis_cluster cluster addr votes", advice: clusterForm},
+	{names: "host port path", advice: "write each server as redis://host:port, with rediss:// for TLS"},
 	{names: "role readOnly failover", advice: "leave it out, because only a master can grant locks"},
 	{names: "password username auth credential_provider sentinelPassword sentinelUsername",
 		advice: "write the login after the //, as :password@ or user:password@"},
+	{names: emptyPasswords, advice: "leave it out, and write any password, which a user with nopass accepts"},
 	{names: "database dbindex virtual_host", advice: "name it db, as in ?db=1"},
 	{names: "keyPrefix prefix", advice: "leave it out, and set WithKeyPrefix"},
 	{names: "dial_timeout write_timeout pool_timeout", advice: "give it a unit, as in 500ms"},
@@ -98,9 +131,17 @@ var cures = []cure{
 	{names: "ssl_check_hostname ssl[verify_peer_name]", isTLS: true, advice: "leave it out, and use a host name that the server's certificate has"},
 	{names: "ssl_ca_certs ssl_ca_path ssl_ca_data ssl[cafile] ssl[capath]", isTLS: true, advice: "leave it out, and " + reason.GiveCA},
 	{names: "ssl_certfile ssl_keyfile ssl_password ssl[local_cert] ssl[local_pk]", isTLS: true, advice: "leave it out, and " + reason.GiveCert},
-	{names: "skip_verify", isTLS: true, advice: "it must be true or false"},
-	{names: "ssl tls ssl_min_version ssl_ciphers ssl_validate_ocsp ssl_validate_ocsp_stapled", isTLS: true, advice: "leave it out"},
+	{names: skipVerify, isTLS: true, advice: "it must be true or false"},
+	{names: verifyNodeHost, isTLS: true, advice: "it must be true or false, and is only for a cluster"},
+	{names: "ssl_min_version ssl_ciphers ssl_validate_ocsp ssl_validate_ocsp_stapled ssl_include_verify_flags ssl[peer_fingerprint]",
+		isTLS: true, advice: checkElsewhere},
+	{names: "ssl tls scheme", isTLS: true, advice: "leave it out, because rediss:// means TLS"},
 }
+
+const (
+	emptyPasswords = "auth_empty_password sentinel_auth_empty_password"
+	checkElsewhere = "no URL can ask for that, so make the check in a TLS tunnel (or, in Go, in a client's TLSConfig)"
+)
 
 // blameParameter returns what to do about a URL that go-redis has refused for its query. Its own
 // error would quote the URL. accepts tells whether go-redis takes a URL.
@@ -116,7 +157,11 @@ func blameParameter(u url.URL, accepts func(string) bool) error {
 	if err := cureFor(refused, u.Scheme == "rediss"); err != nil {
 		return err
 	}
-	return reason.Format("query parameter %d of its URL is unknown or has a wrong value: leave it out; in a password write ? as %%3F and & as %%26", first)
+	if slices.ContainsFunc(refused, aboutTLS.MatchString) {
+		return reason.Text("its URL has an unknown setting of TLS. To turn TLS on, begin the URL with rediss://. If it is a check, " + checkElsewhere)
+	}
+	return reason.Format("query parameter %d of its URL is unknown or has a wrong value: leave it out, and write rediss:// if it asks for TLS; "+
+		"in a password write ? as %%3F and & as %%26", first)
 }
 
 // cureFor returns what to write instead of the parameters with these names; nil if it knows none.
@@ -131,7 +176,7 @@ func cureFor(refused []string, overTLS bool) error {
 				continue
 			}
 			if c.isTLS && !overTLS {
-				c.advice = "leave it out, and for TLS begin the URL with rediss://"
+				c.advice = "for TLS, begin the URL with rediss://; only for a server without TLS, leave it out"
 			}
 			return reason.Format("its URL has the parameter %s: %s", name, c.advice)
 		}

@@ -1,8 +1,8 @@
 package target
 
 import (
-	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +28,11 @@ func describe(n URL) string {
 
 var accepted = map[string]string{
 	"a:1":                               "tcp a:1 : db=0 tls=false",
-	"a":                                 "tcp a:6379 : db=0 tls=false",
+	"redis://a":                         "tcp a:6379 : db=0 tls=false",
+	"redis://a/2?db=2":                  "tcp a:6379 : db=2 tls=false",
+	"redis://cn=u,dc=x:p@a":             "tcp a:6379 cn=u,dc=x:p db=0 tls=false",
+	"redis://:p@ss@a":                   "tcp a:6379 :p@ss db=0 tls=false",
+	"unix://u:p,w@/a:1/redis@2.sock":    "unix /a:1/redis@2.sock u:p,w db=0 tls=false",
 	"redis:6379":                        "tcp redis:6379 : db=0 tls=false",
 	"u:p@[::1]:1/2":                     "tcp [::1]:1 u:p db=2 tls=false",
 	" \tredis://a:1\r\n":                "tcp a:1 : db=0 tls=false",
@@ -49,12 +53,11 @@ func TestNodesAreReadAsPeopleWriteThem(t *testing.T) {
 		n, err := ParseURL(text)
 		require.NoError(t, err, text)
 		require.Equal(t, want, describe(n), text)
-		require.NoError(t, n.doubt, text)
 	}
 }
 
 func TestAnIPv6AddressNeedsNoPort(t *testing.T) {
-	for _, text := range []string{"[::1]", "rediss://u:p@[::1]/2", "redis+cluster://[::1]", "redis+sentinel://[::1]?master_name=m"} {
+	for _, text := range []string{"rediss://u:p@[::1]/2", "redis+cluster://[::1]", "redis+sentinel://[::1]?master_name=m"} {
 		n, err := ParseURL(text)
 		require.NoError(t, err, text)
 		require.Equal(t, []string{"[::1]:6379"}, n.Addrs(), text)
@@ -62,8 +65,27 @@ func TestAnIPv6AddressNeedsNoPort(t *testing.T) {
 }
 
 var refused = map[string]string{
-	" ":                                                 "empty",
-	"a,b,c":                                             "an entry of its own",
+	" ":                   "empty",
+	"a,b,c":               "an entry of its own",
+	"hunter2":             "neither a scheme nor a port",
+	"u:hunter2":           "neither a scheme nor a port",
+	":6379":               "no host",
+	"redis://:hunter2@:":  "no host",
+	"redis://hunter2!":    "no host name",
+	"redis://$hunter2":    "no host name",
+	"-hunter2:1":          "no host name",
+	"::1:7001":            "[::1]:6379",
+	"hunter2:123456":      "65535",
+	"redis://a?db=1;d":    "semicolon",
+	"redis://a?db=1&%zz":  "query of its URL does not parse",
+	"redis://a/2?db=3":    "two databases",
+	"redis://a/0?db=3":    "two databases",
+	"unix:///s?db=2&db=3": "two databases",
+	"redis+sentinel://a/2?master_name=m&db=3":           "two databases",
+	"redis://u@a?auth_empty_password=true":              "write any password",
+	"rediss://a?tls_verify_node_host=true":              "only for a cluster",
+	"rediss+cluster://a?tls_verify_node_host=yes":       "true or false",
+	"redis+cluster://a?addr=hunter2@b:1":                "a parameter of its own",
 	"redis://u:hunter2/x@a":                             "percent-encoded",
 	"http://u:hunter2@a":                                "must start with",
 	"redis://u:1#hunter2@a":                             "%23",
@@ -78,8 +100,8 @@ var refused = map[string]string{
 	"redis+cluster://a?votes=":                          "1, 3 or 5",
 	"redis+cluster://a?votes=3&votes=5":                 "given once",
 	"redis+cluster://a?addr=b:1;votes=3":                "join parameters with &",
-	"redis+cluster://a?addr=b:1,c:2":                    "a parameter of its own",
-	"redis+cluster://a,b":                               "a parameter of its own",
+	"redis+cluster://a?addr=b:1,c:2":                    "as addr=host:port",
+	"redis+cluster://a,b":                               "as addr=host:port",
 	"redis+cluster://a?addr=b:251030":                   "65535",
 	"redis+cluster://:hunter2@:":                        "no host",
 	"redis+cluster://a?password=hunter2":                "the parameter password",
@@ -110,7 +132,7 @@ func TestAMisplacedPasswordIsRefused(t *testing.T) {
 		"redis+sentinel://a?master_name=m?password=hunter2",
 	} {
 		t.Run(text, func(t *testing.T) {
-			_, _, err := ParseURLs([]string{text})
+			_, err := ParseURLs([]string{text})
 			require.ErrorContains(t, err, "password")
 			require.NotContains(t, err.Error(), "hunter2")
 		})
@@ -138,92 +160,61 @@ func TestAClusterIsVerifiedUnlessItsURLSaysOtherwise(t *testing.T) {
 	}
 }
 
-func TestAListThatCanLockIsWarnedOf(t *testing.T) {
-	for list, want := range map[string]string{
-		"a b redis://:hunter2@:": "node 3 of 3: its URL has no host",
-		"a?db=1;d;e b c":         "node 1 of 3: a part of its query is ignored",
-		"a b unix:///s?db=1;d":   "node 3 of 3: a part of its query is ignored",
-		"a b:251030 c":           "node 2 of 3: it can never vote: its port",
-		"redis://$HOST b c":      "node 1 of 3: it can never vote: its host",
-		"a:6379 redis://A/1 b":   "node 2 of 3 has the same address as node 1 of 3",
-	} {
-		nodes, warnings, err := ParseURLs(strings.Fields(list))
+func TestAClustersURLMayAskForACertificateForEachServer(t *testing.T) {
+	for query, want := range map[string]string{"true": "", "false": "a"} {
+		n, err := ParseURL("rediss+cluster://a?tls_verify_node_host=" + query)
 		require.NoError(t, err)
-		require.Len(t, nodes, 3)
-		require.Len(t, warnings, 1)
-		require.ErrorContains(t, warnings[0], want)
+		require.Equal(t, want, n.Cluster.TLSConfig.ServerName)
 	}
-	_, warnings, err := ParseURLs(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n " +
-		"redis+cluster://c:1?addr=c:1"))
-	require.NoError(t, err)
-	require.Empty(t, warnings)
+}
+
+func TestEveryKindOfHostIsAccepted(t *testing.T) {
+	for _, addr := range []string{"a-1.example.:1", "my_app_redis_1:1", "_r:1", "0:1", "10.0.0.1:1", "[::1]:1", "[fe80::1%25eth0]:1", "büro:1"} {
+		for _, text := range []string{addr, "redis+cluster://" + addr + "?addr=" + addr} {
+			_, err := ParseURL(text)
+			require.NoError(t, err, text)
+		}
+	}
+}
+
+// net/url leaves some characters of a password as they are, among them the separators of a list.
+func TestAPasswordThatNetURLHasEncodedIsAccepted(t *testing.T) {
+	for c := range 256 {
+		password := string([]byte{'1', byte(c), 'x', '=', byte(c)})
+		n, err := ParseURL((&url.URL{Scheme: "redis", User: url.UserPassword("u", password), Host: "a:1", Path: "/2"}).String())
+		require.NoError(t, err, "%q", password)
+		require.Equal(t, password, n.Server.Password)
+	}
 }
 
 func TestAWrongListIsRefused(t *testing.T) {
 	for want, list := range map[string][]string{
-		"node 2 of 2: it is empty":   {"a", ""},
-		"the same cluster as node 1": {"redis+cluster://a:1?addr=b:1", "redis+cluster://b:1"},
-		"the same master as node 1":  {"redis+sentinel://a?master_name=m", "redis+sentinel://a?master_name=m"},
-		"give at most 1000":          slices.Repeat([]string{"a"}, 100_000),
+		"node 2 of 2: it is empty":                   {"a:1", ""},
+		"node 2 of 3: its port":                      {"a:1", "b:251030", "c:1"},
+		"node 2 of 3 has the same address as node 1": {"a:6379", "redis://A/1", "b:1"},
+		"the same cluster as node 1":                 {"redis+cluster://a:1?addr=b:1", "redis+cluster://b:1"},
+		"the same master as node 1":                  {"redis+sentinel://a?master_name=m", "redis+sentinel://a?master_name=m"},
+		"give at most 1000":                          slices.Repeat([]string{"a:1"}, 100_000),
 	} {
-		_, _, err := ParseURLs(list)
+		_, err := ParseURLs(list)
 		require.ErrorContains(t, err, want)
 	}
+	_, err := ParseURLs(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n " +
+		"redis+cluster://c:1?addr=c:1"))
+	require.NoError(t, err)
 }
 
 func TestSeveralNodesInOneEntryAreNamedAsTheCause(t *testing.T) {
 	for _, node := range []string{
-		"a:1", "[::1]:1", "redis://a", "redis://a:1", "redis://a:1/0", "rediss://u:hunter2@a:1",
+		"a:1", "[::1]:1", ":hunter2@a:1", "redis://a", "redis://a:1", "redis://a:1/0", "rediss://u:hunter2@a:1",
 		"redis://:hunter2@a:1/0?dial_timeout=1s", "unix:///a.sock", "unix://:hunter2@/a.sock",
 		"redis+cluster://:hunter2@a:1?addr=b:1", "redis+sentinel://:hunter2@a:1?master_name=m",
 	} {
 		for _, separator := range []string{",", ", ", " ", "\n", "\r\n", "\t", ";"} {
-			for _, next := range []string{node, "redis://:hunter2@b:2"} {
-				_, warnings, err := ParseURLs([]string{node + separator + next})
-				if err == nil { // go-redis drops a parameter that has a semicolon
-					require.Equal(t, ";", separator)
-					err = errors.Join(warnings...)
-				}
-				require.ErrorContains(t, err, "several nodes", "%q", node+separator+next)
-				require.NotContains(t, err.Error(), "hunter2")
+			for _, next := range []string{node, "redis://:hunter2@b:2", "b:2"} {
+				_, err := ParseURL(node + separator + next)
+				require.ErrorContains(t, err, "a comma, a semicolon or a blank", "%q", node+separator+next)
 			}
 		}
 	}
-}
-
-func TestThePasswordOfAnUnsplitListGetsIntoNoName(t *testing.T) {
-	for _, node := range []string{
-		"unix:///a.sock", "redis+sentinel://a:1?master_name=m", "redis+cluster://a:1?addr=b:1",
-	} {
-		for _, rest := range []string{
-			",:hunter2@host:1", ", u:hunter2@host", " :hunter2%2F@host:1", ",b:1/0,:hunter2@host:1",
-		} {
-			for _, list := range [][]string{{node + rest}, {node + rest, "c:1", "d:1"}} {
-				_, _, err := ParseURLs(list)
-				require.Error(t, err, "%q", list)
-				require.NotContains(t, err.Error(), "hunter2")
-			}
-		}
-	}
-	_, _, err := ParseURLs([]string{"unix://u:p@/run/a,b/redis@1.sock", "unix:///a:1/redis@2.sock"})
-	require.NoError(t, err)
-}
-
-func TestAListThatCanLockIsOnlyWarnedOfSeveralNodesInOneEntry(t *testing.T) {
-	for _, list := range [][]string{
-		{"redis://a:1?client_name=x,redis://b:2"},
-		{"unix:///a.sock,unix:///b.sock", "c:1", "d:1"},
-	} {
-		_, warnings, err := ParseURLs(list)
-		require.NoError(t, err)
-		require.Len(t, warnings, 1)
-		require.ErrorContains(t, warnings[0], "several nodes")
-	}
-}
-
-func TestSeveralAddressesInOneURLAreRefusedIfTheyAreTheOnlyEntry(t *testing.T) {
-	_, _, err := ParseURLs([]string{"redis://127.0.0.1:1,127.0.0.1:2"})
-	require.ErrorContains(t, err, "several nodes")
-	_, _, err = ParseURLs([]string{"redis://a:1?client_name=b:2,c:3"})
-	require.NoError(t, err)
 }

@@ -52,7 +52,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 
 	// 2. The stop command stops the node, but then fails.
 	r = g.drill("two-nodes", "; echo the password is hun%ter2 or hun%25ter2 >&2; exit 3")
-	r.RequireExit(cli.ExitIncomplete, `--stop-cmd for node 4: exit status 3; it printed "the password is *** or ***"`)
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 4: exit status 3", `--stop-cmd for node 4 printed "the password is *** or ***"`)
 	require.Equal(t, 5, g.answer())
 	require.Equal(t, []string{g.ports[4], g.ports[3]}, g.stops())
 
@@ -113,7 +113,8 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	g := newTeam(t, 5)
 	r := g.drill("one-node", "", "--start-cmd", "echo no unit redis-{node} >&2; exit 5")
 	r.RequireExit(cli.ExitIncomplete)
-	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5; it printed \"no unit redis-5\"", g.ports[4]))
+	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5", g.ports[4]))
+	require.Contains(t, r.Stderr.String(), `--start-cmd for node 5 printed "no unit redis-5"`)
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), "no unit"), r.Stderr.String())
 	require.Contains(t, r.Stdout.String(), "start it by hand")
 }
@@ -137,17 +138,17 @@ func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 
 func TestACommandWithoutEffectIsReportedWithItsOutput(t *testing.T) {
 	t.Parallel()
-	const idle = "echo nothing to do for {node} with s3cret # redis-cli -a s3cret"
+	const idle = "echo nothing to do for {node} with hun%ter2"
 	for flag, answering := range map[string]int{"--stop-cmd": 3, "--start-cmd": 2} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
 			g, files := newTeam(t, 3), newFiles(t)
 			r := g.drill("one-node"+files.flags(), "", flag, idle)
-			r.RequireExit(cli.ExitIncomplete, flag+" succeeded, but node 3", `it printed "nothing to do for 3 with ***"`)
-			require.NotContains(t, r.Stdout.String()+r.Stderr.String(), "s3cret")
+			r.RequireExit(cli.ExitIncomplete, flag+" succeeded, but node 3", flag+` for node 3 printed "nothing to do for 3 with ***"`)
+			require.NotContains(t, r.Stdout.String(), "nothing to do")
 			for _, path := range []string{files.page, files.json} {
 				require.Contains(t, clitest.ReadFile(t, path), flag+" succeeded, but node 3")
-				require.NotContains(t, clitest.ReadFile(t, path), "nothing to do", "an output may have a password that we do not recognise")
+				require.NotContains(t, clitest.ReadFile(t, path), "nothing to do", "an output may have any password")
 			}
 			require.Equal(t, answering, g.answer())
 		})

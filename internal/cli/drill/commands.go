@@ -21,6 +21,7 @@ type nodeCommands struct {
 	stop, start string
 	failover    string
 	timeout     time.Duration // of each command
+	log         *cli.Logger   // gets their output
 }
 
 var (
@@ -94,14 +95,14 @@ func expand(ctx context.Context, text string, o *userNodes, i int) (string, erro
 		"{replica-host}", replicaHost, "{replica-port}", replicaPort).Replace(text), nil
 }
 
-// run runs a command for node i, and returns the summary of its output. If it fails, the error
-// ends with that. If the drill is interrupted, run still waits for the command.
-func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) (output string, _ error) {
+// run runs a command for node i, and returns its output. If the command fails, run shows that. If
+// the drill is interrupted, run still waits for the command.
+func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) (output commandOutput, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
 	text, err := expand(ctx, text, o, i)
 	if err != nil {
-		return "", err
+		return output, err
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-c", text)
 
@@ -109,7 +110,7 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	// Run would wait for that.
 	out, err := os.CreateTemp("", "redlock-drill")
 	if err != nil {
-		return "", err
+		return output, err
 	}
 	defer func() {
 		_ = out.Close()
@@ -118,11 +119,12 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	cmd.Stdout, cmd.Stderr = out, out
 	setOwnGroup(cmd) // Ctrl-C must not end it: the drill may need it to start the nodes again
 	err = cmd.Run()
-	if output = summarizeOutput(text, out, o.Redact); err == nil {
+	if output = (commandOutput{flag, i, readOutput(out, o.Redact)}); err == nil {
 		return output, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("not done after %v (see --cmd-timeout)", c.timeout)
 	}
-	return "", fmt.Errorf("%s for node %d: %w%s", flag, i+1, err, output)
+	o.showOutput(output)
+	return output, fmt.Errorf("%s for node %d: %w", flag, i+1, err)
 }

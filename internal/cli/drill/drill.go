@@ -179,10 +179,8 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if err := o.checkOutputs(nodes.TLS); err != nil {
 		return err
 	}
-	for _, w := range nodes.Warnings {
-		o.log.Warn(w)
-	}
 	logging.Disable() // go-redis would log every fault of the drill
+	o.commands.log = o.log
 	o.evidence = newEvidence(o.ttl)
 	if len(o.names) == 0 {
 		if o.nodeTimeout != 0 {

@@ -40,7 +40,7 @@ func jsonOf(out outcome) outcomeJSON {
 	v := outcomeJSON{Name: out.name, Verdict: strings.ToLower(string(out.verdict())), Reason: out.skipped,
 		Seconds: out.took.Round(time.Millisecond).Seconds(), account: out.account}
 	if out.err != nil {
-		v.Reason = cli.Reason(withoutOutput(out.err))
+		v.Reason = cli.Reason(out.err)
 	}
 	for _, r := range out.results {
 		v.Promises = append(v.Promises, promiseJSON{r.name, r.text, r.kept})
@@ -89,7 +89,7 @@ func (o *drillOptions) writeReport(outcomes []outcome) error {
 			opts.Findings = out.account.findings()
 		}
 		if out.err != nil {
-			opts.Unfinished = oneLine(withoutOutput(out.err))
+			opts.Unfinished = oneLine(out.err)
 		}
 		for i, addr := range out.nodes {
 			opts.Names[addr] = fmt.Sprintf("node %d", i+1)

@@ -29,6 +29,7 @@ type userNodes struct {
 	log      *serverLog
 	runIDs   map[int]string // of the servers before they were stopped
 	survived []int          // nodes whose process has outlived --stop-cmd
+	shown    commandOutput  // the last output that was printed
 }
 
 // openUserNodes makes a client for each node. The list has the services' prefix. It sends nothing,
@@ -147,8 +148,9 @@ func (o *userNodes) stop(i int) error {
 		o.runIDs[i] = id
 		return nil
 	}
+	o.showOutput(output)
 	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
-		"a supervisor has started the node again%s", i+1, o.Addr(i), output)
+		"a supervisor has started the node again", i+1, o.Addr(i))
 }
 
 func (o *userNodes) start(i int) error {
@@ -159,7 +161,8 @@ func (o *userNodes) start(i int) error {
 	}
 	var last error
 	if !poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil }) {
-		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v%s", i+1, o.Addr(i), last, output)
+		o.showOutput(output)
+		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
 	}
 	if id, _ := masterRunID(ctx, o.Clients[i]); id != "" && id == o.runIDs[i] {
 		o.survived = append(o.survived, i)
@@ -260,8 +263,9 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	if ok || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica%s",
-		o.commands.timeout, i+1, o.Addr(i), output)
+	o.showOutput(output)
+	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica",
+		o.commands.timeout, i+1, o.Addr(i))
 }
 
 // masterRunID returns the run id of the server that c reaches. It returns an error if that is not a

@@ -63,9 +63,6 @@ func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 	if r.quiet {
 		r.log.Quiet()
 	}
-	for _, w := range nodes.Warnings {
-		r.log.Warn(w)
-	}
 	_, hold := r.hold()
 	r.observer = &observer{log: r.log, waits: !r.triesOnce(), skips: hold > 0, endless: !r.waitGiven && r.states == nil, states: r.states}
 	pool, err := nodes.OpenRotating(r.log.Warn, slices.Concat(r.opts, r.options(r.observer.callbacks()))...)

@@ -12,36 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAnImpossibleAddressCountsButIsNeitherShownNorDialled(t *testing.T) {
-	for _, entry := range []string{"redis://hunter2!", "redis://$hunter2", "hunter2~:1", "-hunter2:1", "hunter2:123456"} {
-		nodes, warnings, err := ParseURLs([]string{"a:1", entry, "c:1"})
-		require.NoError(t, err, entry)
-		require.Len(t, warnings, 1, entry)
-		require.ErrorContains(t, warnings[0], "node 2 of 3: it can never vote")
-		targets, err := FromURLs(nodes, "lock:", 0)
-		require.NoError(t, err)
-		require.Equal(t, []string{"a:1", "invalid-node-2", "c:1"}, Names(targets))
-		o := targets[1].Options
-		_, err = o.Dialer(t.Context(), o.Network, o.Addr)
-		require.Contains(t, []error{errHost, errPort}, err)
-	}
-}
-
-func TestAGroupKeepsItsOtherAddressesBesideAnImpossibleOne(t *testing.T) {
-	for _, group := range []string{"redis+cluster://a:1?", "redis+sentinel://a:1?master_name=m&"} {
-		nodes, warnings, err := ParseURLs([]string{group + "addr=hunter2@b:1&addr=c:1"})
-		require.NoError(t, err)
-		require.Equal(t, []string{"a:1", "invalid-address-2", "c:1"}, nodes[0].Addrs())
-		require.Len(t, warnings, 1)
-	}
-}
-
-func TestEveryKindOfHostIsDialled(t *testing.T) {
-	for _, addr := range []string{"a-1.example.:1", "my_app_redis_1:1", "_r:1", "0:1", "10.0.0.1:1", "[::1]:1", "[fe80::1%eth0]:1", "büro:1"} {
-		require.NoError(t, checkDialable(addr), addr)
-	}
-}
-
 func TestAPasswordInAClientsAddressIsNeitherShownNorDialled(t *testing.T) {
 	for _, addr := range []string{"redis://:hunter2@127.0.0.1:1", "hunter2@127.0.0.1:1", "127.0.0.1:1,password=hunter2"} {
 		for _, client := range []redis.UniversalClient{
