@@ -8,6 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // The validity of a lock:
@@ -47,7 +48,7 @@ func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 	if l.lease > 0 {
 		t = leaseTerms(l.lease, min(t.TTL, cmp.Or(o.guard, t.TTL)), o.guard, o.drift)
 	}
-	if o.guard > 0 && t.TTL > o.guard {
+	if o.mode == voters.Guarded && t.TTL > o.guard {
 		return t, usageError("a TTL of %v is more than the restart guard: set WithTTL(%v) or less. That does not limit the work, as a held lock is renewed",
 			t.TTL, o.guard)
 	}

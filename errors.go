@@ -119,8 +119,16 @@ type QuorumError struct {
 // Error names the resources, and either their holder or the nodes that caused the failure. The
 // fields have the details.
 func (e *QuorumError) Error() string {
+	separator := ": "
+	if e.note != "" {
+		separator = "; "
+	}
+	return "redlock: " + e.Op + " " + reason.Names(e.Resources) + ": " + e.summary() + listNodes(separator, e.causes())
+}
+
+// summary is the part of the message between the resources and the nodes.
+func (e *QuorumError) summary() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "redlock: %s %s: ", e.Op, reason.Names(e.Resources))
 	if e.ctxErr != nil {
 		fmt.Fprintf(&b, "%v: ", e.ctxErr)
 	}
@@ -138,12 +146,10 @@ func (e *QuorumError) Error() string {
 		did := cmp.Or(map[string]string{"release": "released", "inspect": "answered"}[e.Op], "granted")
 		fmt.Fprintf(&b, " (%s by %d, needed %d)", did, e.Granted, e.Need)
 	}
-	list := listNodes(e.causes())
 	if e.note != "" {
 		b.WriteString(": " + e.note)
-		list = strings.Replace(list, ": ", "; ", 1)
 	}
-	return b.String() + list
+	return b.String()
 }
 
 // causes returns the node errors to list in the message, leaving out what the holder or e.note
@@ -237,23 +243,28 @@ func (e *NodeError) Error() string { return "redlock: node " + e.Node + ": " + e
 // Unwrap returns the reason.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// listNodes formats the nodes' reasons for the end of an error message, grouping nodes with the
-// same reason.
-func listNodes(nodes []*NodeError) string {
-	var b strings.Builder
-	for rest := slices.Clone(nodes); len(rest) > 0; {
-		why, separator := reason.Brief(rest[0].Err, rest[0].Node), []string{": ", "; "}[min(b.Len(), 1)]
-		rest = slices.DeleteFunc(rest, func(n *NodeError) bool {
-			if !reason.Alike(reason.Brief(n.Err, n.Node), why) {
-				return false
-			}
-			b.WriteString(separator + "node " + n.Node)
-			separator = ", "
-			return true
-		})
-		b.WriteString(": " + why.Error())
+// listNodes formats the nodes' reasons for the end of an error message, after a separator.
+func listNodes(separator string, nodes []*NodeError) string {
+	if len(nodes) == 0 {
+		return ""
 	}
-	return b.String()
+	return separator + strings.Join(groupNodes(nodes), "; ")
+}
+
+// groupNodes returns each of the nodes' reasons once, after the nodes that have it.
+func groupNodes(nodes []*NodeError) (groups []string) {
+	for rest := slices.Clone(nodes); len(rest) > 0; {
+		why, names := reason.Brief(rest[0].Err, rest[0].Node), []string(nil)
+		rest = slices.DeleteFunc(rest, func(n *NodeError) bool {
+			alike := reason.Alike(reason.Brief(n.Err, n.Node), why)
+			if alike {
+				names = append(names, "node "+n.Node)
+			}
+			return alike
+		})
+		groups = append(groups, strings.Join(names, ", ")+": "+why.Error())
+	}
+	return groups
 }
 
 func withNodes(errs []error, nodes []*NodeError) []error {
@@ -307,7 +318,7 @@ func (e *LostError) Error() string {
 	if e.ahead {
 		state = " is about to be lost: "
 	}
-	return "redlock: lock on " + reason.Names(e.resources) + state + string(e.Reason) + listNodes(e.causes)
+	return "redlock: lock on " + reason.Names(e.resources) + state + string(e.Reason) + listNodes(": ", e.causes)
 }
 
 // Unwrap returns ErrLost and the nodes' errors.

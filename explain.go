@@ -202,7 +202,7 @@ func (x explainer) conflict(e *QuorumError) {
 // server that returns must wait before it votes.
 func (x explainer) isOutage(failed *QuorumError) bool {
 	lackedAnswers := failed.verdict == ErrNoQuorum && failed.cause == nil && !failed.isTaken() && failed.Granted < failed.Need
-	if x.voters.Guard > 0 || !lackedAnswers {
+	if x.voters.Mode() == voters.Guarded || !lackedAnswers {
 		return false
 	}
 	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })

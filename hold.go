@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // Three options let a lock's keys outlast its TTL: WithMinHold, WithOnce, and a WithLease above the
@@ -65,7 +66,7 @@ func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 // its keys stay for the rest of WithMinHold or WithOnce. Without a restart guard, "redlock release"
 // needs this record before it may shorten their expiry.
 func (p *Pool) recordDone(a *lease.Acquisition, rest time.Duration) {
-	if p.voters.Guard == 0 && a.Mode == lease.Exclusive && rest > defaultTTL {
+	if p.voters.Mode() == voters.BestEffort && a.Mode == lease.Exclusive && rest > defaultTTL {
 		p.nodes.RecordDone(a.Token, rest)
 	}
 }

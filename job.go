@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/survey"
 )
 
 // A call with WithOnce or WithMinHold asks for one run of a job that several hosts start in each
@@ -149,7 +148,7 @@ func (p *Pool) findHold(ctx context.Context, c *lockCall) (*Holder, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	permits := max(1, c.Permits)
-	h, err := p.Inspect(survey.UpToPermits(ctx, permits), c.Resources()[0])
+	h, err := p.inspect(ctx, c.Resources()[0], permits)
 	if err != nil {
 		return nil, err
 	}

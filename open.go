@@ -36,13 +36,10 @@ import (
 // The parameter votes sets [WithClusterVotes]; the other parameters are go-redis's. Those that only
 // tune the client of another language, such as socket_timeout, are ignored, and for any other the
 // error says what to write. Percent-encode passwords. They appear in no error or log.
+//
+// Open refuses an entry that is neither a URL nor has a port, and a server that is listed twice.
 func Open(urls []string, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := parseURLs(urls, o)
-	return newPool(nodes, err, o)
+	return newPool(urls, parseURLs, opts)
 }
 
 // New creates a pool from go-redis clients, one for each node. You still own the clients, and
@@ -55,16 +52,11 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 //
 // [every option]: https://github.com/redlock/redlock/blob/main/docs/clients.md#options
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
 	universal := make([]redis.UniversalClient, len(clients))
 	for i, c := range clients {
 		universal[i] = c
 	}
-	nodes, err := target.FromClients(universal, o.prefix, o.votes)
-	return newPool(nodes, err, o)
+	return newPool(universal, target.FromClients, opts)
 }
 
 // NewUniversal is like New, but accepts plain, Sentinel and cluster clients in any mix. Each client
@@ -72,12 +64,7 @@ func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 // slot; if the cluster is the only client, see WithClusterVotes. A struct that embeds a client
 // counts as that client. Other types, such as a Ring or a mock, are refused.
 func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := target.FromClients(clients, o.prefix, o.votes)
-	return newPool(nodes, err, o)
+	return newPool(clients, target.FromClients, opts)
 }
 
 // A ClientFunc returns the current client of one node. The caller still owns the client. The
@@ -92,12 +79,7 @@ type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
 // must be of the same kind, and for the same address and database. While a function fails, hangs or
 // returns any other client, its node keeps its connections, but cannot replace them.
 func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := target.FromFuncs(clients, o.prefix, o.votes)
-	return newPool(nodes, err, o)
+	return newPool(clients, target.FromFuncs, opts)
 }
 
 // NewFailoverClient returns a client for New or NewUniversal that connects to the master named by a
@@ -111,7 +93,7 @@ func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
 }
 
 // parseURLs turns Open's URLs into nodes.
-func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
+func parseURLs(urls []string, prefix string, votes int) ([]target.Target, error) {
 	urls = slices.Clone(urls)
 	// Addresses and passwords outlive the call, and the caller may reuse their bytes.
 	for i, u := range urls {
@@ -121,43 +103,46 @@ func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return target.FromURLs(nodes, o.prefix, o.votes)
+	return target.FromURLs(nodes, prefix, votes)
 }
 
-// newPool checks the nodes and starts a pool. wrong is the error, if any, from turning the URLs or
-// clients into nodes. The exported constructors must call newPool directly, because it finds their
-// caller's source line by stack depth.
-func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
-	if err := checkNodes(nodes, wrong, o); err != nil {
-		return nil, err
-	}
-	need, err := o.quorum.of(len(nodes))
+// newPool starts a pool of the nodes that nodesOf makes of a list of URLs or clients. The exported
+// constructors must call newPool directly, because it finds their caller's source line by stack
+// depth.
+func newPool[L any](list L, nodesOf func(list L, prefix string, votes int) ([]target.Target, error), opts []Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
 	if err != nil {
 		return nil, err
 	}
-	p := start(nodes, o, need, o.clock)
-	p.register(nodes, reason.Caller(1))
-	return p, nil
+	nodes, err := nodesOf(list, o.prefix, o.votes)
+	if err != nil {
+		return nil, usageError("%w", err)
+	}
+	p, err := startChecked(nodes, o)
+	if err == nil {
+		p.register(nodes, reason.Caller(1))
+	}
+	return p, err
 }
 
 var errNoNodes = usageError("no nodes: give at least one, better five, independent Redis servers")
 
-// checkNodes returns an error if a pool with these options cannot have these nodes. wrong is as for
-// newPool.
-func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
+// startChecked starts a pool, unless one with these options cannot have these nodes.
+func startChecked(nodes []target.Target, o *poolOptions) (*Pool, error) {
+	need, err := o.quorum.of(len(nodes))
 	switch {
-	case wrong != nil:
-		return usageError("%w", wrong)
 	case len(nodes) == 0:
-		return errNoNodes
+		return nil, errNoNodes
 	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
-		return errPollingOnCluster
-	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
+		return nil, errPollingOnCluster
+	case o.mode == voters.BestEffort && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
 		// Without a restart guard, the servers do not record the clients' settings, so clients with
 		// different numbers of votes would go unnoticed, and not exclude each other.
-		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out WithClusterVotes, or votes= in its URL")
+		return nil, usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out votes= in its URL (or, in Go, WithClusterVotes)")
+	case err != nil:
+		return nil, err
 	}
-	return nil
+	return start(nodes, o, need, o.clock), nil
 }
 
 // start builds a pool and starts its goroutines. Close ends them and waits.
@@ -176,8 +161,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.nodes = node.NewSet(nodes, p.voters, events)
 	p.explain = explainer{nodes: p.nodes, voters: p.voters, need: need, clock: c}
 	p.env = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, BaseTimeout: o.baseTimeout,
-		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(), OnlyBridges: len(nodes) == 1 && o.guard > 0 && o.failover > 0,
-		ForgetsHolds: len(nodes) == 1 && o.guard == 0, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
+		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(), OnlyBridges: len(nodes) == 1 && o.mode == voters.Guarded && o.failover > 0,
+		ForgetsHolds: len(nodes) == 1 && o.mode == voters.BestEffort, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
 	p.lines = waiting.New(waiting.Options{Nodes: p.nodes, N: len(nodes), K: need, Keyspace: keys, MaxWaiters: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})
 	p.semaphores = permit.New(p.nodes, p.lines, p.life.Stopping())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // This file computes the terms (TTL, validity and time limits) for WithLease, and the limits of
@@ -16,7 +17,7 @@ import (
 // TTL is d, and it is not renewed.
 func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.Terms {
 	t := lease.Terms{TTL: wholeMillis(d), Fixed: true, ConfirmedFor: confirmedFor}
-	if guard > 0 && d > guard {
+	if voters.ModeOf(guard) == voters.Guarded && d > guard {
 		t.TTL, t.Fixed, t.LongLease = confirmedFor, false, d
 	}
 	t.Validity = validity(drift, t.TTL)
@@ -70,8 +71,8 @@ func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
 	case !o.grace.set && o.leads && !t.IsLease():
 		return min(o.writeGraceFor(t), limit/3, most), nil
 	case grace >= limit:
-		return 0, usageError("WithGrace(%v) leaves no time to work, for WithLease or WithMaxHold ends the lock after %v: shorten the grace, or raise "+
-			"that limit", grace, limit)
+		return 0, usageError("WithGrace(%v) leaves no time to work, for the lock ends after %v: shorten the grace, or raise WithMaxHold "+
+			"(or, in Go, WithLease)", grace, limit)
 	case grace > most:
 		return 0, usageError("WithGrace(%v) is too long for a TTL of %v, because the work would be stopped before the lock is renewed: set at most %v, "+
 			"or raise WithTTL, which WithRestartGuard limits", grace, t.TTL, most)

@@ -12,10 +12,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/diagnosis"
 	"github.com/redlock/redlock/internal/goredis"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 const (
@@ -71,7 +71,7 @@ func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.Univ
 	doctor := diagnosis.Keyspace{Nodes: nodes, Prefix: prefix}
 	marked, err := k.initUnlessInUse()
 	switch {
-	case errors.As(err, new(*voters.UsedError)):
+	case errors.As(err, new(*manage.UsedError)):
 		// Its own text promises that the votes return, but that takes a pool, and none may be open.
 		t.Fatal(`redlocktest: the servers were used before, and too few of them vote; no node was changed: ` +
 			`close all pools, flush the servers and call Init again. ` +
@@ -119,7 +119,7 @@ func (k keyspace) initUnlessInUse() (marked bool, err error) {
 		case err != nil && (slices.Equal(now, before) || ctx.Err() != nil):
 			return false, err
 		}
-		if before, err = now, voters.InitAfterBestEffort(ctx, k.clients, k.slots, k.prefix); err == nil {
+		if before, err = now, manage.InitAfterBestEffort(ctx, k.clients, k.slots, k.prefix); err == nil {
 			return true, nil
 		}
 		time.Sleep(rand.N(50 * time.Millisecond))
@@ -131,7 +131,7 @@ func (k keyspace) initUnlessInUse() (marked bool, err error) {
 func (k keyspace) forgetBestEffort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
-	if voters.FindBestEffort(ctx, k.clients, k.slots, k.prefix) == nil {
+	if manage.FindBestEffort(ctx, k.clients, k.slots, k.prefix) == nil {
 		return nil
 	}
 	for i, client := range k.clients {

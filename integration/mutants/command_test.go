@@ -56,7 +56,7 @@ var commandMutants = append([]mutant{
 		one("internal/cli/run/flags.go", "redlock.WithGrace(f.grace)", "redlock.WithGrace(0)"),
 		check{command, "TestACommandIsNotStartedInItsGrace", "not started"}},
 	{"without a guard, a job whose lock is gone is killed at once",
-		one("internal/cli/run/runner.go", "guarded: r.guard > 0", "guarded: true"),
+		one("internal/cli/run/runner.go", "guarded: r.mode() == voters.Guarded", "guarded: voters.Guarded > 0"),
 		check{command, "TestWithoutAGuardAJobWhoseLockIsGoneGetsItsGrace/run", "no grace"}},
 	{"with a guard, a job whose lock is gone gets a grace",
 		one("internal/cli/run/supervisor.go", "why == redlock.LossTaken && !s.guarded", "why == redlock.LossTaken"),

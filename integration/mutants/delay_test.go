@@ -20,9 +20,9 @@ var simulatedDelayMutants = []mutant{
 
 var initMutants = []mutant{
 	{"init: a repeat ends the wait after a restart",
-		one("internal/voters/init.go", "slices.ContainsFunc(found, inspectionResult.wasUsed)", "false"),
+		one("internal/manage/init.go", "slices.ContainsFunc(found, server.wasUsed)", "false"),
 		check{"integration/suites/command", "TestARepeatedInitEndsNoWait", "grants locks as soon as"}},
 	{"init: a lock without a prefix is overlooked",
-		one("internal/voters/init.go", "isToken || value", "isToken && value"),
+		one("internal/manage/init.go", "isToken || value", "isToken && value"),
 		check{"integration/suites/command", "TestWithoutAPrefixOtherDataIsNoLock", "ExitIncomplete"}},
 }

@@ -46,7 +46,7 @@ var mistakeMutants = []mutant{
 		one("internal/protocol/marker_state.go", " || m.From.Guard == GuardOn", ""),
 		check{locktest, commandHeals + "HDEL between two runs of init", "not healed"}},
 	{"mistake: one node makes a keyspace unguarded",
-		one("internal/voters/settings_unguarded.go", "off > len(all)/2", "off > 0"),
+		one("internal/voters/settings_unguarded.go", "off > n/2", "off > 0"),
 		check{locktest, commandHeals + "a stray client on a minority", "not healed"}},
 	{"mistake: a command forgets that it has seen a guard",
 		one("internal/voters/settings.go", "sc.authors[i].guard == protocol.GuardOn", "false"),

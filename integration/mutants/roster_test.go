@@ -13,7 +13,7 @@ var (
 	earlySeat       = "it votes before its wait is over"
 	witnessInReach  = check{locktest, "TestAnEvictedServerKeepsNoLockAlive", "the lock outlasts the wait"}
 	evictionInRound = check{locktest, "TestAGrantIsTakenBackWhenTheSameRoundShowsAnEviction", "two owners"}
-	noRoster        = one(seatSteps, "return cfg.Guard > 0 && len(cfg.Nodes) >= roster.MinSeats &&", "return false &&")
+	noRoster        = one(seatSteps, "return o.Mode() == Guarded && len(o.Nodes) >= roster.MinSeats &&", "return false &&")
 )
 
 func witnessRule(assertion string) check {

@@ -70,7 +70,7 @@ var voterMutants = []mutant{
 		one("internal/voters/duplicates.go", "away {\n\t\t\treturn \"\"\n\t\t}\n\t\treturn t.nodes[j].process", `away { return "" }; return string(t.nodes[j].run)`),
 		check{locktest, "TestTwinsWithMarkersOfDifferentRunsHaveNoVote", "one server votes twice"}},
 	{"Check ignores the marker where there is no guard",
-		one("internal/voters/marker.go", "cfg.Guard == 0 && m.AdmitsUnguarded()", "cfg.Guard == 0"),
+		one("internal/voters/marker.go", "cfg.Mode() == BestEffort && m.AdmitsUnguarded()", "cfg.Mode() == BestEffort"),
 		check{locktest, "TestCheckAgreesWithAPool/healthy/no guard/vote beside vote", "Check disagrees"}},
 
 	// Old masters.

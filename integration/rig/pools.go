@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/stretchr/testify/require"
 )
 
@@ -113,7 +113,7 @@ func (r *Rig) NewClients(options func(i int) redis.Options) (clients []*redis.Cl
 // Init does what `redlock init` does.
 func (r *Rig) Init() {
 	r.t.Helper()
-	require.NoError(r.t, voters.Init(bg, r.Clients(), "lock:"))
+	require.NoError(r.t, manage.Init(bg, r.Clients(), "lock:"))
 }
 
 // InitOnce lets the servers vote at once, unless the test has had a client: from then on, a server

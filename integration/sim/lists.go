@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/hook"
 )
 
 // list is one of two lists of nodes that differ in an address.
@@ -110,11 +110,11 @@ func (s *stage) mustHeal(v service) {
 	s.visit(v.client)
 }
 
-// awaitAllVotes does what "redlock ready" does. See readiness.Probe for retry.
+// awaitAllVotes does what "redlock ready" does. See Probe in package hook for retry.
 func (c *client) awaitAllVotes(ctx context.Context, retry func(why error, settled bool) bool) error {
-	all := &readiness.Probe{Retry: retry}
+	var all []int
 	for i := range c.nodes {
-		all.Nodes = append(all.Nodes, i)
+		all = append(all, i)
 	}
-	return c.pool.Load().Ready(readiness.With(ctx, all))
+	return hook.Library.Probe(ctx, c.pool.Load().Pool, all, retry)
 }

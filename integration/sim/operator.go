@@ -59,7 +59,7 @@ func (k *checker) tamper(how tampering, tokens ...string) {
 	}
 }
 
-// revoke does to one key of a held lock what token.Revoke does: it marks the nodes one by one, and
+// revoke does to one key of a held lock what manage.Revoke does: it marks the nodes one by one, and
 // then makes all marks last equally long.
 func (x *nemesis) revoke(nodes []*node) bool {
 	h := x.w.check.anyValid(x.rng)

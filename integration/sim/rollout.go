@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/hook"
 )
 
 // Rollouts restart every node, with a downtime that held locks must survive.
@@ -71,8 +71,8 @@ func (x *nemesis) awaitVote(n *node) {
 func (w *world) probe(n *node) (ready bool) {
 	p := w.guest().pool.Load()
 	defer p.end(0)
-	once := &readiness.Probe{Nodes: []int{n.index}, Retry: func(_ error, settled bool) bool { return !settled }}
-	if ready = p.Ready(readiness.With(w.ctx, once)) == nil; ready && !n.mayVote() {
+	once := func(_ error, settled bool) bool { return !settled }
+	if ready = hook.Library.Probe(w.ctx, p.Pool, []int{n.index}, once) == nil; ready && !n.mayVote() {
 		w.check.report(ruleReady, "%s has the marker %q", n.name, n.marker(n.Server))
 	}
 	return ready

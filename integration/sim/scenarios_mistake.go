@@ -13,7 +13,7 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/manage"
 )
 
 var mistakeScenarios = []*scenario{
@@ -30,7 +30,7 @@ func founderWithoutQuorum(s *stage) {
 	operator := first.redis()
 	defer operator.Close()
 	first.h.Do(func() { first.h.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
-	if err := voters.Init(s.ctx, []*redis.Client{operator}, prefix); err != nil {
+	if err := manage.Init(s.ctx, []*redis.Client{operator}, prefix); err != nil {
 		s.check.report(ruleRefused, "init: %v", err)
 	}
 	cfg := s.plan.config()

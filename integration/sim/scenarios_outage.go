@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/manage"
 )
 
 // In these scenarios a node stays dead, and the others must serve all the same.
@@ -46,7 +45,7 @@ func (s *stage) initBy(how spelling) {
 		clients = append(clients, c)
 		l.h.Do(func() { l.h.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
 	}
-	if err := voters.Init(s.ctx, clients, prefix); err != nil {
+	if err := manage.Init(s.ctx, clients, prefix); err != nil {
 		s.check.report(ruleRefused, "init: %v", err)
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/manage"
 )
 
 // In these scenarios two lists differ in one address. Each has a majority that shares no server
@@ -122,7 +121,7 @@ func initAlone(s *stage) {
 	c := s.third.links[n.index].redis()
 	defer c.Close()
 	n.Do(func() { n.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
-	if err := voters.Init(s.ctx, []*redis.Client{c}, prefix); err != nil {
+	if err := manage.Init(s.ctx, []*redis.Client{c}, prefix); err != nil {
 		s.check.report(ruleRefused, "init: %v", err)
 	}
 	s.deploy(old, after, between(s.r, s.plan.TTL/2, s.plan.TTL)).stop()

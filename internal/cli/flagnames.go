@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // flagOf has what the command's user writes for an option of the library.
@@ -26,29 +26,25 @@ var flagOf = map[string]string{
 	"WithClusterVotes":    "?votes=",
 }
 
-// option matches a quoted text, or an option with its argument and with the flag that a message may
-// give beside it.
-var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)\))?(?: \(--[^()]*\))?`)
+// option matches a quoted text, an aside for Go programs, or an option with its argument.
+var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|( ` + reason.AsideForGo + `)|\b(With[A-Z]\w+)(?:\(([^()]*)\))?`)
 
-// goOnly removes from the library's messages what only a Go program has.
-var goOnly = strings.NewReplacer("WithClusterVotes, or ", "", "WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
-	", or in the client's options", "", ", or a client from redlock.NewFailoverClient", "", " or a ClusterClient", "", ", or a plain client", "",
-	", also of the pool's options", "", "leave the option out", "leave the flag out", " or a TLSConfig", "", " and no TLSConfig", "",
-	", or set TLSConfig.RootCAs", "", ", or set TLSConfig.Certificates", "", ", or set TLSConfig.ServerName", "",
-	voters.ClockStopsAdvice, "")
-
-// NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes
-// --guard 0. Keys and labels are in quotes, and stay as they are.
+// NameFlags adapts a message of the library for the command's user. It goes by syntax, not by
+// wording: WithRestartGuard(0) becomes --guard 0, and an aside for Go programs is left out. Keys and
+// labels are in quotes, and stay as they are.
 func NameFlags(text string) string {
-	return option.ReplaceAllStringFunc(goOnly.Replace(text), func(found string) string {
+	return option.ReplaceAllStringFunc(text, func(found string) string {
 		parts := option.FindStringSubmatch(found)
-		flag, known := flagOf[parts[1]]
-		switch {
+		aside, name, argument := parts[1], parts[2], parts[3]
+		switch flag, known := flagOf[name]; {
+		case aside != "":
+			return ""
 		case !known:
 			return found
-		case parts[2] == "" || strings.HasSuffix(flag, "="):
-			return flag + parts[2]
+		case argument == "" || strings.HasSuffix(flag, "="):
+			return flag + argument
+		default:
+			return flag + " " + argument
 		}
-		return flag + " " + parts[2]
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/spf13/pflag"
 )
 
@@ -47,10 +47,5 @@ func GuardOption(guard time.Duration, given bool) redlock.Option {
 	if given {
 		return redlock.WithRestartGuard(guard)
 	}
-	return assumedGuard{Option: redlock.WithRestartGuard(guard)}
-}
-
-type assumedGuard struct {
-	redlock.Option
-	voters.AssumedGuard
+	return hook.Library.AssumeGuard(guard)
 }

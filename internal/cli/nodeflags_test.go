@@ -136,11 +136,12 @@ func TestEveryPasswordOfAListIsRedacted(t *testing.T) {
 
 func TestMessagesNameFlags(t *testing.T) {
 	for text, want := range map[string]string{
-		"or accept the risk with WithEvictionAllowed":           "or accept the risk with --eviction-allowed",
-		"set WithRestartGuard(45s) (--guard 45s) or more":       "set --guard 45s or more",
-		"the same nodes, WithQuorum and WithFailover for all":   "the same nodes, --quorum and --failover for all",
-		"WithQuorum: AtLeast(4) can never be reached":           "--quorum 4 can never be reached",
-		`"WithTTL" is held; WithUnknown(1) and WithTTL(1s) are`: `"WithTTL" is held; WithUnknown(1) and --ttl 1s are`,
+		"or accept the risk with WithEvictionAllowed":                        "or accept the risk with --eviction-allowed",
+		"set WithRestartGuard(45s) or more":                                  "set --guard 45s or more",
+		"the same nodes, WithQuorum and WithFailover for all":                "the same nodes, --quorum and --failover for all",
+		"use a URL (or, in Go, a client), or wait (in Go, with WithMaxWait)": "use a URL, or wait",
+		`"a (in Go, b)" is held`:                                             `"a (in Go, b)" is held`,
+		`"WithTTL" is held; WithUnknown(1) and WithTTL(1s) are`:              `"WithTTL" is held; WithUnknown(1) and --ttl 1s are`,
 	} {
 		require.Equal(t, want, NameFlags(text))
 	}

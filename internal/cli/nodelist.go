@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/goredis"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/nodelist"
 	"github.com/redlock/redlock/internal/target"
 )
@@ -47,7 +48,7 @@ func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	return redlock.NewUniversal(target.AsClients(targets), opts...)
+	return hook.Library.NewPool(targets, opts...)
 }
 
 // OpenRotating is Open for a pool that reads passwords and certificates again for each connection.
@@ -61,7 +62,7 @@ func (l NodeList) OpenRotating(warn func(error), opts ...redlock.Option) (*redlo
 	if err != nil {
 		return nil, err
 	}
-	return redlock.NewUniversal(target.AsClients(targets), opts...)
+	return hook.Library.NewPool(targets, opts...)
 }
 
 func (l NodeList) targets(entries []target.URL) ([]target.Target, error) {
@@ -115,4 +116,18 @@ func tlsScheme(n target.URL) string {
 		return "rediss+sentinel://"
 	}
 	return "rediss://"
+}
+
+// cloneURL returns a node whose options may be set without changing those of n.
+func cloneURL(n target.URL) target.URL {
+	n.Server, n.Sentinel, n.Cluster = clone(n.Server), clone(n.Sentinel), clone(n.Cluster)
+	return n
+}
+
+func clone[T any](p *T) *T {
+	if p == nil {
+		return nil
+	}
+	v := *p
+	return &v
 }

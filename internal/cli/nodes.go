@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/target"
@@ -62,7 +63,7 @@ func NewNodes(list NodeList) (*Nodes, error) {
 func (n *Nodes) TargetsWith(dialTimeout func(given time.Duration, isGroup bool) time.Duration) ([]target.Target, error) {
 	var entries []target.URL
 	for _, e := range n.entries {
-		switch e = e.Clone(); {
+		switch e = cloneURL(e); {
 		case e.Cluster != nil:
 			e.Cluster.DialTimeout = dialTimeout(e.Cluster.DialTimeout, true)
 		case e.Sentinel != nil:
@@ -87,7 +88,7 @@ func PlainClient(o redis.Options) *redis.Client {
 
 // NewPool makes a pool for the list's prefix.
 func (n *Nodes) NewPool(targets []target.Target, opts ...redlock.Option) (*redlock.Pool, error) {
-	return redlock.NewUniversal(target.AsClients(targets), append(opts, redlock.WithKeyPrefix(n.List.Prefix))...)
+	return hook.Library.NewPool(targets, append(opts, redlock.WithKeyPrefix(n.List.Prefix))...)
 }
 
 func (n *Nodes) Len() int { return len(n.Targets) }

@@ -58,7 +58,7 @@ func (r *rotation) targets() ([]target.Target, error) {
 
 // follow returns entry i with a dialer and a provider of credentials.
 func (r *rotation) follow(i int) target.URL {
-	n := r.first[i].Clone()
+	n := cloneURL(r.first[i])
 	switch dialer := r.dialer(tlsOf(n)); {
 	case n.Cluster != nil:
 		n.Cluster.Dialer = dialer

@@ -86,7 +86,7 @@ func Refusal(err error) error {
 	case strings.HasPrefix(text, "NOPERM"):
 		return reason.Text("it refuses CLUSTER (" + text + "): grant its user +cluster|slots +cluster|nodes")
 	case strings.Contains(text, "cluster support disabled"), strings.Contains(text, "unknown"):
-		return reason.Text("it is no cluster node (" + text + "): give a redis:// URL, or a plain client")
+		return reason.Text("it is no cluster node (" + text + "): give a redis:// URL (or, in Go, a plain client)")
 	}
 	return reason.Text("CLUSTER failed: " + text)
 }

@@ -5,7 +5,6 @@ package diagnosis
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -13,10 +12,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/hook"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // nodeTimeout is that of redlock doctor: no lock waits for these answers.
@@ -40,13 +40,8 @@ func (k Keyspace) Problems(ctx context.Context) (problems []string) {
 
 // check returns what Pool.Check says of each node. If ctx ends first, it knows of no problem.
 func (k Keyspace) check(ctx context.Context) []*redlock.NodeHealth {
-	nodes, unknown := slices.Clone(k.Nodes), make([]*redlock.NodeHealth, len(k.Nodes))
-	for i := range nodes {
-		// The user's own pool must not be warned that it is the second one.
-		nodes[i].Identity, unknown[i] = fmt.Sprintf("%p", &nodes[i]), new(redlock.NodeHealth)
-	}
-	pool, err := redlock.NewUniversal(target.AsClients(nodes),
-		redlock.WithKeyPrefix(k.Prefix), redlock.WithNodeTimeout(nodeTimeout), redlock.WithLogger(nil))
+	unknown := slices.Repeat([]*redlock.NodeHealth{{}}, len(k.Nodes))
+	pool, err := hook.Library.NewPool(k.Nodes, redlock.WithKeyPrefix(k.Prefix), redlock.WithNodeTimeout(nodeTimeout), redlock.WithLogger(nil))
 	if err != nil {
 		return unknown
 	}
@@ -94,9 +89,9 @@ func IsSilent(n *redlock.NodeHealth) bool {
 	return n.Problem != "" && n.RoundTrip == 0 && n.Version == ""
 }
 
-// ExplainInit adds the cause to an error of voters.Init, if a node has not answered.
+// ExplainInit adds the cause to an error of manage.Init, if a node has not answered.
 func (k Keyspace) ExplainInit(ctx context.Context, err error) error {
-	var silent *voters.SilentError
+	var silent *manage.SilentError
 	if errors.As(err, &silent) {
 		silent.Why = k.Explain(ctx, silent.Node, silent.Why)
 	}

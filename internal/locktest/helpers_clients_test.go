@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/resp"
 	targets "github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/testkit/peer"
@@ -29,11 +30,16 @@ const sentinelAddr, masterName = "10.9.0.1:26379", "locks"
 type clientKind struct {
 	options   func(addr string) any // a pointer to them
 	inCluster bool
-	replaced  bool // each connection gets another client, in a wrapper
-	client    func(t *testing.T, options any) redis.UniversalClient
+	replaced  bool                                                  // each connection gets another client, in a wrapper
+	client    func(t *testing.T, options any) redis.UniversalClient // nil for the URL of Sentinels
 }
 
 func (k clientKind) pool(t *testing.T, options any, opts ...Option) (*Pool, error) {
+	if k.client == nil {
+		nodes, err := targets.FromURLs([]targets.URL{{Sentinel: options.(*redis.FailoverOptions)}}, "lock:", 0)
+		require.NoError(t, err)
+		return hook.Library.NewPool(nodes, opts...)
+	}
 	if !k.replaced {
 		return NewUniversal([]redis.UniversalClient{k.client(t, options)}, opts...)
 	}
@@ -88,12 +94,8 @@ var clientKinds = map[string]clientKind{
 	"our failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
 		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))
 	}},
-	"Sentinel URL": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		nodes, err := targets.FromURLs([]targets.URL{{Sentinel: o.(*redis.FailoverOptions)}}, "lock:", 0)
-		require.NoError(t, err)
-		return targets.AsClients(nodes)[0]
-	}},
-	"cluster": {options: func(addr string) any { return &redis.ClusterOptions{Addrs: []string{addr}} }, inCluster: true, client: clusterClient},
+	"Sentinel URL": {options: failoverOptions},
+	"cluster":      {options: func(addr string) any { return &redis.ClusterOptions{Addrs: []string{addr}} }, inCluster: true, client: clusterClient},
 	"ClusterSlots": {client: clusterClient, options: func(addr string) any {
 		return &redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 			return []redis.ClusterSlot{{End: peer.Slots - 1, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil

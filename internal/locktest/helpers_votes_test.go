@@ -13,9 +13,9 @@ import (
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -95,7 +95,7 @@ func tryInit(ps Peers) error {
 		defer c.Close()
 		clients = append(clients, c)
 	}
-	return voters.Init(bg, clients, "lock:")
+	return manage.Init(bg, clients, "lock:")
 }
 
 // voteWithoutSeat gives x the vote that like has, without a seat.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -164,7 +164,7 @@ func probeOnce(t *testing.T, ps Peers, node int) error {
 	p := guarded(t, ps)
 	defer p.Close()
 	once := func(_ error, settled bool) bool { return !settled }
-	return p.Ready(readiness.With(timeout(t, 10*time.Second), &readiness.Probe{Nodes: []int{node}, Retry: once}))
+	return hook.Library.Probe(timeout(t, 10*time.Second), p, []int{node}, once)
 }
 
 func TestShortProbesAloneMakeNewNodesReady(t *testing.T) {
@@ -214,7 +214,7 @@ func TestAProbeRefusesANameThatLeadsToAnotherNodesServer(t *testing.T) {
 			time.Sleep(defaultNodeTimeout / 2) // the stale name gets the server's vote
 			return ps[1].Dial(ctx, network, addr)
 		}
-		probe := &readiness.Probe{Nodes: []int{0}, Retry: func(error, bool) bool { return false }}
-		require.ErrorContains(t, poolOf(t, nodes, WithFailover(0)).Ready(readiness.With(bg, probe)), "same server", "ready too early")
+		err := hook.Library.Probe(bg, poolOf(t, nodes, WithFailover(0)), []int{0}, func(error, bool) bool { return false })
+		require.ErrorContains(t, err, "same server", "ready too early")
 	})
 }

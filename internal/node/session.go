@@ -60,7 +60,7 @@ func (n *Node) sessionOf(made dial.Result) (*Session, error) {
 	runID, _ := n.voters.Identify(n.index, made.Inspection)
 	return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
 		Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout,
-		Guarded: n.voters.Guard > 0}, nil
+		Guarded: n.voters.Mode() == voters.Guarded}, nil
 }
 
 // Abort ends what the session is doing. Any goroutine may call it.

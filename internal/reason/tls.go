@@ -15,11 +15,11 @@ const (
 	NoHandshake = noTLS + "; otherwise check the server, and whether the network drops large packets (MTU)"
 
 	// GiveCA is for a server whose CA the system does not trust.
-	GiveCA = "give --cacert the PEM file of its CA, or set TLSConfig.RootCAs"
+	GiveCA = "give --cacert the PEM file of its CA (or, in Go, set TLSConfig.RootCAs)"
 	// GiveCert is for a server that wants a client certificate.
-	GiveCert = "give --cert and --key, or set TLSConfig.Certificates"
+	GiveCert = "give --cert and --key (or, in Go, set TLSConfig.Certificates)"
 
-	noTLS = "if its port has no TLS, use redis:// and no TLSConfig"
+	noTLS = "if its port has no TLS, use redis:// (or, in Go, no TLSConfig)"
 )
 
 // The alerts with which a server refuses a client (RFC 8446, section 6).
@@ -41,7 +41,7 @@ func WithTLSAdvice(err error, overTLS bool) error {
 	if overTLS { // with TLS 1.3, a write may fail before the alert is read
 		return explainNoReply(err, ": if it wants a client certificate, "+GiveCert)
 	}
-	return explainNoReply(err, ": if it wants TLS, use rediss:// or a TLSConfig")
+	return explainNoReply(err, ": if it wants TLS, use rediss:// (or, in Go, a TLSConfig)")
 }
 
 // OfKnownServer is WithTLSAdvice for a server that has replied to an earlier connection. Its
@@ -69,7 +69,7 @@ func ExplainTLS(err error) error {
 	case errors.As(err, &host) && host.Certificate != nil && len(host.Certificate.DNSNames)+len(host.Certificate.IPAddresses) == 0:
 		advice = "give it a certificate with its host name or IP address as a subjectAltName"
 	case errors.As(err, &host):
-		advice = "use a host name that its certificate has, or set TLSConfig.ServerName"
+		advice = "use a host name that its certificate has (or, in Go, set TLSConfig.ServerName)"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		advice = "renew its certificate, or correct this machine's clock"
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.UnknownAuthorityError)):

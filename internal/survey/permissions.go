@@ -11,8 +11,11 @@ import (
 
 // This file turns the refusals of an ACL into the rules that ACL SETUSER has to add.
 
-// LacksPermissions begins each problem or advice that lists such rules.
-const LacksPermissions = "its user lacks ACL permissions"
+// lacksPermissions begins each problem or advice that lists such rules.
+const lacksPermissions = "its user lacks ACL permissions"
+
+// LacksPermissions returns whether a problem or an advice of Pool.Check lists such rules.
+func LacksPermissions(text string) bool { return strings.HasPrefix(text, lacksPermissions) }
 
 // rule is a pattern of keys or channels that our user needs. The zero value is one that it has.
 type rule struct {
@@ -69,7 +72,7 @@ func lacking(cmds []redis.Cmder, access rule, effect string) error {
 	case rules == nil:
 		return nil
 	}
-	return reason.Text(LacksPermissions + consequence(effect) + ": grant it " + strings.Join(rules, " "))
+	return reason.Text(lacksPermissions + consequence(effect) + ": grant it " + strings.Join(rules, " "))
 }
 
 func aclName(cmd redis.Cmder) string {

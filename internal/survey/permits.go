@@ -1,7 +1,6 @@
 package survey
 
 import (
-	"context"
 	"iter"
 	"slices"
 	"time"
@@ -16,22 +15,10 @@ import (
 // round trips for so many bytes.
 const slowStart = time.Second
 
-type limitKey struct{}
-
-// UpToPermits returns a ctx under which FindPermits asks only about the first n. It is for a caller
-// that knows n, and inspects often.
-func UpToPermits(ctx context.Context, n int) context.Context {
-	return context.WithValue(ctx, limitKey{}, n)
-}
-
 // FindPermits returns the permits from 1 on for which any node has a key, as resources. The nodes
-// do not know how many a semaphore has, and our user may not SCAN, so it asks about each that there
-// can be.
-func (s *Survey) FindPermits(semaphore string) []string {
-	most, limited := s.ctx.Value(limitKey{}).(int)
-	if !limited {
-		most = permit.Most
-	}
+// do not know how many a semaphore has, and our user may not SCAN, so it asks about each of the
+// most that there can be.
+func (s *Survey) FindPermits(semaphore string, most int) []string {
 	if most < 2 || len(semaphore) > permit.LongestName {
 		return nil
 	}

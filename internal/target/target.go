@@ -32,10 +32,6 @@ type Target struct {
 // FromClients returns the nodes of a user's clients. votes is WithClusterVotes; 0 if it is not set.
 func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all []Target, err error) {
 	for i, c := range clients {
-		if c, ok := c.(given); ok {
-			all = append(all, c.Target)
-			continue
-		}
 		inner, err := goredis.Unwrap(c)
 		if err != nil {
 			return nil, reason.Format("client %d of %d is %v", i+1, len(clients), err)
@@ -47,9 +43,6 @@ func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all
 		if all, err = appendClient(all, t); err != nil {
 			return nil, err
 		}
-	}
-	if len(all) > 0 && all[0].Name != "" { // they are from AsClients
-		return all, nil
 	}
 	return finish(all, prefix, votes)
 }
@@ -111,8 +104,8 @@ func FromURLs(nodes []URL, prefix string, votes int) (all []Target, err error) {
 func finish(listed []Target, prefix string, votes int) (all []Target, _ error) {
 	votes = cmp.Or(votes, 1)
 	if votes > 1 && len(listed) > 0 && (len(listed) > 1 || listed[0].Cluster == nil) {
-		return nil, reason.Format("%d votes (WithClusterVotes, or votes= in a URL) are for a Redis Cluster that is the only node: "+
-			"give just that, or leave them out", votes)
+		return nil, reason.Format("%d votes are for a Redis Cluster that is the only node: "+
+			"give just that, or leave out votes= in its URL (or, in Go, WithClusterVotes)", votes)
 	}
 	for _, t := range listed {
 		if t.Cluster == nil {
@@ -162,20 +155,6 @@ func Slots(nodes []Target) (slots []protocol.Slot) {
 		slots = append(slots, t.Slot)
 	}
 	return slots
-}
-
-// AsClients returns nodes in the form that redlock.NewUniversal takes, for a pool with the prefix
-// that they were made for. They are no clients for any other use.
-func AsClients(nodes []Target) (clients []redis.UniversalClient) {
-	for _, t := range nodes {
-		clients = append(clients, given{Target: t})
-	}
-	return clients
-}
-
-type given struct {
-	redis.UniversalClient
-	Target
 }
 
 // UnderSentinel returns, by node, whether Sentinels name its master.

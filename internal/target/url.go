@@ -30,20 +30,6 @@ func (n URL) Addrs() []string {
 	return []string{n.Server.Addr}
 }
 
-// Clone returns a node whose options may be set without changing those of n.
-func (n URL) Clone() URL {
-	n.Server, n.Sentinel, n.Cluster = clone(n.Server), clone(n.Sentinel), clone(n.Cluster)
-	return n
-}
-
-func clone[T any](p *T) *T {
-	if p == nil {
-		return nil
-	}
-	v := *p
-	return &v
-}
-
 const (
 	errSyntax   = reason.Text("its URL does not parse: " + serverForm + ", one port, and the password percent-encoded")
 	errScheme   = reason.Text("its URL must start with redis://, unix://, redis+cluster:// or redis+sentinel://; write rediss for TLS")

@@ -42,7 +42,7 @@ var permanentErrors = []string{"CROSSSLOT", "ERR ", "MISCONF", "NOAUTH", "NOPERM
 // that quick retries are worth it. That is never so with a guard, where a server that returns has a
 // restart delay before it.
 func (o *Options) IsOutage(why error) bool {
-	return o.Guard == 0 && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
+	return o.Mode() == BestEffort && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
 // WantsLookup returns whether the name of an uncrowded server, which was last looked up so long
@@ -115,7 +115,7 @@ func (p *promotionWatch) nextLookup(began, ended clock.Mono) clock.Mono {
 // any that could leave, and never if it does not show them. A slot follows its census instead.
 func (p *promotionWatch) nextCount(known serverinfo.Replicas) clock.Mono {
 	switch {
-	case p.cfg.Guard > 0, p.cfg.Slot(p.node).InCluster():
+	case p.cfg.Mode() == Guarded, p.cfg.Slot(p.node).InCluster():
 		return clock.Never
 	case p.isHurried(p.counted):
 		return p.counted.Add(promotionPause)

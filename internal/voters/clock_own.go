@@ -20,8 +20,8 @@ import (
 // ClockStopsAdvice ends the messages about a pause. A host that stops the clock between requests
 // begins a new pause with each request. A new pool has no earlier readings to compare, and a pool
 // with best effort compares none, but is refused under the key prefix of pools with a guard.
-const ClockStopsAdvice = "; if this host stops the clock between requests, use a pool for each request, " +
-	"or WithBestEffort and another WithKeyPrefix"
+const ClockStopsAdvice = " (in Go, if this host stops the clock between requests, use a pool for each request, " +
+	"or WithBestEffort and another WithKeyPrefix)"
 
 // ownClockFault is a cross-check's conclusion that our own clock was wrong.
 type ownClockFault struct {

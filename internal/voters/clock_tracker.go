@@ -65,7 +65,7 @@ func (t *clockTracker) newRun(run protocol.Run) {
 // cross-check of another node if one is open. Without a guard, no clock is compared.
 func (t *clockTracker) compare(s ClockSample) clockResult {
 	judge, cfg, b := t.judge, t.judge.cfg, &t.readings
-	if cfg.Guard == 0 || s.Micros == 0 {
+	if cfg.Mode() == BestEffort || s.Micros == 0 {
 		return clockSound
 	}
 

@@ -52,9 +52,8 @@
 //	 9  A server gets the fence counters before it votes.         counters*.go
 //	10  A waiting server may renew a lock that it has confirmed.  bridging.go; bridge.go in package lease
 //
-// A file whose name ends in _steps.go has those methods of Voter that carry out its subject. A pool
-// without a guard skips most of the rules (besteffort.go). init.go and examine*.go serve redlock
-// init and Pool.Check.
+// A file whose name ends in _steps.go has those methods of Voter that carry out its subject. mode.go
+// lists what a best-effort pool skips. examine*.go serves Pool.Check.
 //
 // # Why has this node no vote?
 //

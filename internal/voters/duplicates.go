@@ -13,7 +13,7 @@ import "github.com/redlock/redlock/internal/reason"
 func (t *nodeTable) duplicateFault(i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return duplicateError(t.cfg.Nodes, i, func(j int) string {
+	return DuplicateError(t.cfg.Nodes, i, func(j int) string {
 		if j != i && t.nodes[j].state == away {
 			return ""
 		}
@@ -21,9 +21,9 @@ func (t *nodeTable) duplicateFault(i int) error {
 	})
 }
 
-// duplicateError returns an error if node i is the same server as another node. process returns a
+// DuplicateError returns an error if node i is the same server as another node. process returns a
 // node's run_id; "" if it is unknown.
-func duplicateError(nodes []string, i int, process func(i int) string) error {
+func DuplicateError(nodes []string, i int, process func(i int) string) error {
 	var same []string
 	for j, name := range nodes {
 		if j != i && process(j) != "" && process(j) == process(i) {

@@ -47,12 +47,12 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 
 	// 1. Without a guard, a server votes even if it refuses INFO. The inspection has not read the
 	// marker then, but the lock script would.
-	if vs.Guard == 0 {
+	if vs.Mode() == BestEffort {
 		if f.Needed = inspection[1:]; reason.IsDenied(info.Err()) {
 			f.Advise(reasonNoInfo)
 		}
 	}
-	if marker := protocol.ReadMarker(vs.KeysOf(i).State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
+	if marker := protocol.ReadMarker(vs.KeysOf(i).State()); vs.Mode() == BestEffort && c.ExchangeBlocking(0, marker) {
 		f.inspectionResult = f.withState(protocol.ParseState([]redis.Cmder{marker}))
 	}
 
@@ -64,7 +64,7 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 
 	// 3. Read what Judge needs to tell how much is left of a restart delay.
 	now, stamps := vs.cfg.timeAndStamps(i, vs.cfg.nonceWatch(f.stored.Marker, f.server))
-	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
+	if vs.Mode() == Guarded && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
 		f.serverTime, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
 	}
 
@@ -137,7 +137,7 @@ func (vs *Voters) Judge(findings []*Finding) {
 			f.Why = cmp.Or(f.fault, unseated)
 		}
 		f.Why = cmp.Or(f.Why, dry.explainMarker(i), unseated, dry.explainQuarantine())
-		if vs.Guard == 0 {
+		if vs.Mode() == BestEffort {
 			f.Advise(f.server.Misuse.Advice(f.Why))
 		}
 		f.Advise(vs.cfg.sharedMasterAdvice(i, func(j int) string { return dry.table.nodes[j].process }))

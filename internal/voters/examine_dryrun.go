@@ -71,7 +71,7 @@ func (dry *dryRun) firstStep(i int, f *Finding) {
 		*author = markerAuthor{kind: ownNonce, guard: author.guard}
 	}
 	// A pool without a guard does not look at markers, and so has no quarantine.
-	if dry.cfg.Guard > 0 {
+	if dry.cfg.Mode() == Guarded {
 		dry.settings.outlastForeignLocksLocked(i)
 	}
 }

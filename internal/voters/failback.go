@@ -53,7 +53,7 @@ func (fd *failbackDetector) observe(i int, s serverSighting, now clock.Mono) {
 	defer fd.table.mu.Unlock()
 	own := &fd.histories[i]
 	own.noteInspection(now, longInterval+fd.cfg.restartDelay)
-	if fd.cfg.Guard == 0 || !s.fit {
+	if fd.cfg.Mode() == BestEffort || !s.fit {
 		return
 	}
 

@@ -84,4 +84,6 @@ func (v *Voter) StaleMaster() error {
 }
 
 // mayFailOver returns whether a replica could replace the server, and the pool has to notice that.
-func (cfg *config) mayFailOver(s serverinfo.Server) bool { return cfg.Guard > 0 && s.Replicated }
+func (cfg *config) mayFailOver(s serverinfo.Server) bool {
+	return cfg.Mode() == Guarded && s.Replicated
+}

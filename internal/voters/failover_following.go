@@ -27,12 +27,12 @@ import (
 
 // watchesFollowing returns whether the rule applies to the pool's node.
 func (cfg *config) watchesFollowing() bool {
-	return cfg.Guard > 0 && cfg.Failover > 0 && len(cfg.Nodes) == 1
+	return cfg.Mode() == Guarded && cfg.Failover > 0 && len(cfg.Nodes) == 1
 }
 
-// isFollowed returns whether a master counts only while a replica follows it, although it lacks
+// IsFollowed returns whether a master counts only while a replica follows it, although it lacks
 // min-replicas-to-write. stored has its record.
-func isFollowed(s serverinfo.Server, stored protocol.StoredResyncs) bool {
+func IsFollowed(s serverinfo.Server, stored protocol.StoredResyncs) bool {
 	_, recorded := protocol.ParseFollowing(stored, s.Run)
 	return !s.Replicas.Required && !s.Sharded && (recorded || s.Replicas.Promotable)
 }

@@ -91,7 +91,7 @@ type ackWait struct {
 // needsReplicaProbes returns whether a server counts only while its replicas follow it. That
 // applies to a master with min-replicas-to-write, and to an only node that has had a replica.
 func (cfg *config) needsReplicaProbes(s serverinfo.Server) bool {
-	return cfg.Guard > 0 && cfg.Failover > 0 && (s.Replicas.Required || s.Followed) && s.Fault == nil
+	return cfg.Mode() == Guarded && cfg.Failover > 0 && (s.Replicas.Required || s.Followed) && s.Fault == nil
 }
 
 // replicaTerm returns for how long an acknowledged probe counts: F, but at least 3 s. No

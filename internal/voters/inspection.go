@@ -38,7 +38,7 @@ func (cfg *config) inspectionCommands(i int, k alreadyKnown) []redis.Cmder {
 	switch {
 	case cfg.watchesFollowing():
 		cmds = append(cmds, protocol.ReadStateAndFollowing(state)...)
-	case cfg.Guard > 0:
+	case cfg.Mode() == Guarded:
 		// Without a guard, only the lock script looks at the marker.
 		cmds = append(cmds, protocol.ReadState(state)...)
 	case !k.runID:
@@ -72,6 +72,23 @@ type inspectionResult struct {
 	slotFault error // why the server does not serve the slot for now. That passes by itself
 }
 
+// Inspected is what a new pool would make of a server. Init in package manage goes by it.
+type Inspected struct {
+	Server serverinfo.Server
+	Stored protocol.State
+	Guard  protocol.GuardUse // whether its clients have a restart guard
+	Fault  error             // why the server must not vote, whatever its marker says
+}
+
+// Inspect has send run the inspection of node i, of which INFO is the first command.
+func Inspect(o Options, i int, send func([]redis.Cmder)) Inspected {
+	cfg := newConfig(o)
+	inspection := cfg.inspectionCommands(i, alreadyKnown{})
+	send(inspection)
+	got := cfg.parseInspection(i, inspection)
+	return Inspected{got.server, got.stored, cfg.authorOf(got.stored, got.server, 0).guard, got.fault}
+}
+
 // readExtent is how far an inspection has got. Each value includes those before it.
 type readExtent uint8
 
@@ -89,11 +106,11 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	info, err := inspection[0].(*redis.StringCmd).Result()
 	got := inspectionResult{extent: readServer, server: serverinfo.Parse(info, slot, cfg.EvictionAllowed)}
 	switch {
-	case cfg.Guard == 0 && got.server.Misuse == serverinfo.WritableReplica:
+	case cfg.Mode() == BestEffort && got.server.Misuse == serverinfo.WritableReplica:
 		// It gives two owners without any fault. It may also be a master that has just been replaced.
 		got.server.Fault = serverinfo.WritableReplica
 		got.fault, got.redial = got.server.Fault, true
-	case cfg.Guard == 0 && got.server.Fault != serverinfo.Garnet:
+	case cfg.Mode() == BestEffort && got.server.Fault != serverinfo.Garnet:
 		// Without a guard, every other kind of server but Garnet votes, even one without INFO.
 		got.server.Fault = nil
 	case reason.IsForbidden(err):
@@ -105,7 +122,7 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	}
 
 	// 2. Without a guard, all that is left to check is that the server has the node's slot.
-	if cfg.Guard == 0 {
+	if cfg.Mode() == BestEffort {
 		if slot.InCluster() {
 			got = readSlot(got, slot, inspection[1].(*redis.StringCmd), nil).ignoreMigration()
 		}
@@ -126,7 +143,7 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	// 4. Whether the only node needs its replicas' word. That depends on its run, which the marker may
 	// correct.
 	got = got.withState(stored, err)
-	if cfg.watchesFollowing() && isFollowed(got.server, protocol.FollowingIn(inspection[1:])) {
+	if cfg.watchesFollowing() && IsFollowed(got.server, protocol.FollowingIn(inspection[1:])) {
 		got.server.Followed, got.server.Replicated = true, true
 	}
 	return got
@@ -158,7 +175,7 @@ func refusalError(what string, err error) error {
 // adviceFor returns what an operator should change about a server that votes. A pool without a
 // guard promises nothing about failovers.
 func (cfg *config) adviceFor(s serverinfo.Server) []error {
-	if cfg.Guard == 0 {
+	if cfg.Mode() == BestEffort {
 		return nil
 	}
 	return s.Advice(cfg.Failover, cfg.watchesFollowing())

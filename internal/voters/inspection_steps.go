@@ -19,7 +19,7 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 
 	// 1. Plan for a node that votes; decide brings the next inspection forward if this one does
 	// not. Without a guard, it is enough to count the replicas, one of which may be taking over.
-	if v.schedule.inspectAt(v.cfg.Clock.Mono().Add(longInterval)); v.cfg.Guard == 0 {
+	if v.schedule.inspectAt(v.cfg.Clock.Mono().Add(longInterval)); v.cfg.Mode() == BestEffort {
 		v.promotion.note(v.server, got.server, asked.Mono)
 		v.schedule.inspectAt(clock.Never)
 	}

@@ -36,7 +36,7 @@ func (m *serverMarker) setRun(run protocol.Run) { m.run, m.ourVote = run, "" }
 // vote returns the marker with which the server votes for us in its present run; "" without a
 // guard, where it needs none.
 func (m *serverMarker) vote() protocol.Marker {
-	if m.ourVote == "" && m.cfg.Guard > 0 {
+	if m.ourVote == "" && m.cfg.Mode() == Guarded {
 		m.ourVote = m.cfg.agreement.Vote(m.run)
 	}
 	return m.ourVote
@@ -91,7 +91,7 @@ func (stage markerStage) needsNonce() bool { return stage < hasNonce }
 // guard, every server votes that is not marked by clients with a guard.
 func (cfg *config) stageOf(m protocol.Marker, run protocol.Run) markerStage {
 	switch {
-	case cfg.Guard == 0 && m.AdmitsUnguarded(), cfg.Guard > 0 && m == cfg.agreement.Vote(run):
+	case cfg.Mode() == BestEffort && m.AdmitsUnguarded(), cfg.Mode() == Guarded && m == cfg.agreement.Vote(run):
 		return hasVote
 	case m == "":
 		return unmarked

@@ -22,7 +22,7 @@ const turnOnAOF = "replicas too, run CONFIG SET appendonly yes, then add that se
 // A successor passes although it has no replica yet, or each failover would skip jobs.
 func (cfg *config) forgetsHolds(i int, s serverinfo.Server) bool {
 	underSentinel := i < len(cfg.UnderSentinel) && cfg.UnderSentinel[i]
-	return cfg.Guard > 0 && s.Fault == nil && s.NoAOF && (underSentinel || !s.Replicated)
+	return cfg.Mode() == Guarded && s.Fault == nil && s.NoAOF && (underSentinel || !s.Replicated)
 }
 
 // forgetfulMajority returns the nodes that forget holds, if no majority is left without them;

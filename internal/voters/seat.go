@@ -221,15 +221,15 @@ func (t *nodeTable) presence() []roster.Presence {
 	return all
 }
 
-// hasRoster returns whether the nodes have seats. That takes a guard, and at least three nodes. The
+// HasRoster returns whether the nodes have seats. That takes a guard, and at least three nodes. The
 // slots of one cluster need none: its other masters say which server counts.
-func (cfg *config) hasRoster() bool {
-	return cfg.Guard > 0 && len(cfg.Nodes) >= roster.MinSeats && !slices.ContainsFunc(cfg.Slots, func(s protocol.Slot) bool { return s.Index > 0 })
+func (o *Options) HasRoster() bool {
+	return o.Mode() == Guarded && len(o.Nodes) >= roster.MinSeats && !slices.ContainsFunc(o.Slots, func(s protocol.Slot) bool { return s.Index > 0 })
 }
 
 // newRoster returns an empty table of seats; nil if the nodes have none.
 func (cfg *config) newRoster() *roster.SeatTable {
-	if !cfg.hasRoster() {
+	if !cfg.HasRoster() {
 		return nil
 	}
 	return roster.NewSeatTable(cfg.Nodes, cfg.rosterTerm(), cfg.Guard)
@@ -256,7 +256,7 @@ func (cfg *config) claimWatch(claimed roster.Record, s serverinfo.Server) protoc
 // ours: one of clients with other settings, or of a kind that never votes.
 func (cfg *config) rosterReading(stored protocol.State, s serverinfo.Server, asked clock.Instant) roster.Reading {
 	stage := cfg.stageOf(stored.Marker, s.Run)
-	if !cfg.hasRoster() || s.Fault != nil || stage != hasVote && cfg.authorOf(stored, s, 0).isForeign() {
+	if !cfg.HasRoster() || s.Fault != nil || stage != hasVote && cfg.authorOf(stored, s, 0).isForeign() {
 		return roster.Reading{}
 	}
 	return roster.Reading{Run: roster.IDOf(s.Run), Server: protocol.ServerIDOf(s.Process), Text: stored.Roster, Asked: asked,

@@ -9,11 +9,11 @@ import (
 // This file has a seatKeeper's writes to its server's roster: what is written, when, and how often.
 // seat.go has the argument.
 
-// maxRosterWrites bounds the writes to one node's roster in each shortInterval, whatever other
+// MaxRosterWrites bounds the writes to one node's roster in each shortInterval, whatever other
 // clients do.
-const maxRosterWrites = 16
+const MaxRosterWrites = 16
 
-// writeWindow counts the recent writes to a roster, for maxRosterWrites.
+// writeWindow counts the recent writes to a roster, for MaxRosterWrites.
 type writeWindow struct {
 	count int
 	since clock.Mono
@@ -68,14 +68,14 @@ func (s *seatKeeper) nextWrite() protocol.Swap {
 	return s.roster.NextWrite(s.node, s.table.presence(), s.cfg.Clock.Wall())
 }
 
-// countWrite counts a write against maxRosterWrites. If it is one too many, ok is false, and the
+// countWrite counts a write against MaxRosterWrites. If it is one too many, ok is false, and the
 // next may be tried at retryAt.
 func (s *seatKeeper) countWrite(now clock.Mono) (retryAt clock.Mono, ok bool) {
 	if now >= s.writes.since.Add(shortInterval) {
 		s.writes.count, s.writes.since = 0, now
 	}
 	s.writes.count++
-	return s.writes.since.Add(shortInterval), s.writes.count <= maxRosterWrites
+	return s.writes.since.Add(shortInterval), s.writes.count <= MaxRosterWrites
 }
 
 // noteWrite notes whether the server has refused a write to its roster, and returns whether it is
@@ -88,7 +88,7 @@ func (s *seatKeeper) noteWrite(refused bool) (fit bool) {
 	if !s.status().Counts() {
 		return false
 	}
-	s.writes.count = maxRosterWrites
+	s.writes.count = MaxRosterWrites
 	s.table.wake() // other nodes' claims need not wait for this witness
 	return true
 }

@@ -84,14 +84,14 @@ func (cfg *config) authorOf(stored protocol.State, s serverinfo.Server, since cl
 	}
 	terms, known := protocol.Agreement{}, false
 	// Parsing is slow, and only settings that may be foreign need it.
-	if m != "" && !m.IsByInit() && (cfg.Guard == 0 || author.settingsText != cfg.settingsText) {
+	if m != "" && !m.IsByInit() && (cfg.Mode() == BestEffort || author.settingsText != cfg.settingsText) {
 		terms, known = m.Agreement()
 	}
 	// A marker is ours if it has our settings, or is one of redlock/1 that we can migrate: its
 	// guard must be no longer than ours.
-	own := cfg.Guard > 0 && (author.settingsText == cfg.settingsText || known && cfg.isLegacyOfOurs(terms) && terms.Guard <= cfg.Guard)
+	own := cfg.Mode() == Guarded && (author.settingsText == cfg.settingsText || known && cfg.isLegacyOfOurs(terms) && terms.Guard <= cfg.Guard)
 	switch {
-	case m == "", m.IsByInit() && m.Run() != s.Run, cfg.Guard == 0 && m.AdmitsUnguarded():
+	case m == "", m.IsByInit() && m.Run() != s.Run, cfg.Mode() == BestEffort && m.AdmitsUnguarded():
 		author.kind = noAuthor
 	case m.IsCleared() && author.note.Nodes > len(cfg.Nodes):
 		author.kind = clearedForMore
@@ -130,7 +130,7 @@ func (cfg *config) whyNotOurs(i int, author markerAuthor) error {
 			reason.Quote(author.settingsText), cfg.KeysOf(i).State(), protocol.MarkerField)
 	case !author.isForeign():
 		return nil
-	case cfg.Guard == 0:
+	case cfg.Mode() == BestEffort:
 		return protocol.Marker(author.settingsText).UnguardedError()
 	case author.kind == clearedForMore:
 		return reason.Format("redlock init was given %d nodes, this pool has %d: name all of them, or run redlock init again with the right list",

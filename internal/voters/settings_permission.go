@@ -217,7 +217,7 @@ func (sc *settingsCheck) stampUse(i int, stage markerStage) stampUse {
 	defer sc.table.mu.Unlock()
 	kind := sc.authors[i].kind
 	switch {
-	case kind != foreignNonce && (kind != ownNonce || stage != hasNonce), sc.cfg.Guard == 0:
+	case kind != foreignNonce && (kind != ownNonce || stage != hasNonce), sc.cfg.Mode() == BestEffort:
 		// There is no nonce whose age matters.
 		return leaveStamp
 	case sc.authors.isBootstrapping() && !sc.table.allHeardLocked(i), kind == foreignNonce && sc.authors.firstBlocker() >= 0:

@@ -92,7 +92,7 @@ func readSlot(got inspectionResult, slot protocol.Slot, nodes *redis.StringCmd, 
 	case got.cluster.migrating:
 		got.slotFault = reasonMigrating
 	default:
-		got.slotFault = slotError(refusal)
+		got.slotFault = SlotError(refusal)
 	}
 	got.fault, got.redial = cmp.Or(got.fault, got.slotFault), got.slotFault == reasonSlotMoved
 	return got
@@ -108,9 +108,9 @@ func (got inspectionResult) ignoreMigration() inspectionResult {
 	return got
 }
 
-// slotError translates an error by which a cluster's server refuses a slot's keys for now. It
+// SlotError translates an error by which a cluster's server refuses a slot's keys for now. It
 // returns nil for any other error.
-func slotError(err error) error {
+func SlotError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (ci clusterInfo) witnessesToBeginDelay() int { return (len(ci.masters) + 1)
 // replaced. They are not if it is the only master, or if the pool has no guard or expects no
 // failovers.
 func (cfg *config) needsWitnesses(ci clusterInfo) bool {
-	return cfg.Guard > 0 && cfg.Failover > 0 && len(ci.masters) > 1
+	return cfg.Mode() == Guarded && cfg.Failover > 0 && len(ci.masters) > 1
 }
 
 // tooFewWitnesses returns an error if have witnesses are too few for a master whose marker is at

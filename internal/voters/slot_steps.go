@@ -40,14 +40,14 @@ func (v *Voter) DoubtSlot(err error) error {
 	if !v.cfg.Slot(v.node).InCluster() {
 		return v.server.Misuse.Explain(err)
 	}
-	why := slotError(err)
+	why := SlotError(err)
 	if why == nil {
 		return nil
 	}
 	if v.fault == nil {
 		v.schedule.inspectSoon()
 	}
-	if v.cfg.Guard == 0 { // our reasons speak of restart delays, which only a guard has
+	if v.cfg.Mode() == BestEffort { // our reasons speak of restart delays, which only a guard has
 		return err
 	}
 	// Rule 5: the migration may be abandoned before the inspection, which would then see nothing of

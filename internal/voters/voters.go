@@ -139,7 +139,7 @@ func (vs *Voters) IgnoreStamps() { vs.times.ignoreStamps.Store(true) }
 // when enough is closed. A pool calls it before it closes, or else short-lived clients would leave
 // a restarted node without its vote for good. Only one goroutine may call it.
 func (vs *Voters) AwaitRecovery(enough <-chan struct{}) {
-	if !vs.Gate.Started() || vs.Guard == 0 || vs.MayDisconnect() {
+	if !vs.Gate.Started() || vs.Mode() == BestEffort || vs.MayDisconnect() {
 		return
 	}
 	vs.Gate.awaitRecovery(enough)

@@ -16,8 +16,8 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/clitest"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -155,7 +155,7 @@ func TestGrantingWhatDoctorNamesMakesLocksWork(t *testing.T) {
 				want := user.lacks
 				if guard > 0 {
 					want += " " + user.lacksWithGuard
-					require.NoError(t, voters.Init(t.Context(), []*redis.Client{s.Client()}, user.prefix))
+					require.NoError(t, manage.Init(t.Context(), []*redis.Client{s.Client()}, user.prefix))
 				}
 				grant := func(rules []string) { require.NoError(t, s.Client().ACLSetUser(t.Context(), "app", rules...).Err()) }
 				grant(strings.Fields("on >a-long-password " + user.has))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
@@ -20,7 +21,7 @@ func revokeKey(t *testing.T, ns *redlocktest.Nodes) time.Time {
 		awaitKey(t, n, "lock:k")
 	}
 	value, _ := ns.Node(0).Get("lock:k")
-	nodes, lasts, errs := token.Revoke(t.Context(), ns.Clients(), "lock:k", "lock:redlock:readers:lock:k", token.ID(value), shortTTL, cli.DefaultGuard)
+	nodes, lasts, errs := manage.Revoke(t.Context(), ns.Clients(), "lock:k", "lock:redlock:readers:lock:k", token.ID(value), shortTTL, cli.DefaultGuard)
 	require.Equal(t, ns.Len(), nodes, "%v", errs)
 	return time.Now().Add(lasts)
 }

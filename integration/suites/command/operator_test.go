@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
@@ -137,7 +138,7 @@ func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {
 	require.Eventually(t, func() bool { return lock.Margin() == 1 }, clitest.Patience, time.Millisecond)
 	id := token.ID(lock.Token())
 	first := ns.Node(0).Client()
-	nodes, _, errs := token.Revoke(ctx, []*redis.Client{first}, "lock:k", "lock:redlock:readers:lock:k", id, time.Second, time.Minute)
+	nodes, _, errs := manage.Revoke(ctx, []*redis.Client{first}, "lock:k", "lock:redlock:readers:lock:k", id, time.Second, time.Minute)
 	require.Equal(t, 1, nodes, "%v", errs)
 	ns.Node(2).Stop()
 

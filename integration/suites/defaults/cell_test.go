@@ -13,8 +13,8 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/timing"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -67,7 +67,7 @@ func TestAnOrdinaryEventKeepsTheBooksRight(t *testing.T) {
 // startNodes returns the URLs of three servers, as `redlock init` leaves them.
 func startNodes(t *testing.T) []string {
 	set := servers.Start(t, 3, servers.WithAOF())
-	require.NoError(t, voters.Init(t.Context(), set.Clients(), "lock:"))
+	require.NoError(t, manage.Init(t.Context(), set.Clients(), "lock:"))
 	return set.URLs()
 }
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -202,7 +202,7 @@ func testDaemons(t *testing.T, bin string, nodes []string) {
 func testRefusals(t *testing.T, bin string, nodes []string) {
 	const job = " -- sh -c 'echo ran >>log'"
 	stock, locked := servers.Start(t, 1), servers.Start(t, 3, servers.WithPassword("right"))
-	require.NoError(t, voters.Init(t.Context(), stock.Clients(), "lock:"))
+	require.NoError(t, manage.Init(t.Context(), stock.Clients(), "lock:"))
 	stock.Server(0).Client().Set(t.Context(), "lock:hangs", token.New(time.Now().Add(-24*time.Hour), "yesterday"), time.Hour)
 	stock.Server(0).Client().Set(t.Context(), "lock:stays", "x", 0)
 	evicting := servers.Start(t, 1, servers.WithArgs("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"))

@@ -13,8 +13,8 @@ import (
 	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/timing"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -89,7 +89,7 @@ func TestOrdinaryEventsCostAStockMasterNoLock(t *testing.T) {
 	t.Parallel()
 	set := servers.Start(t, 3, servers.WithProvider(servers.NeedsProcesses(t)), servers.WithPeers(&servers.PeerNetwork{}))
 	master, first, second := set.Server(0), set.Server(1), set.Server(2)
-	require.NoError(t, voters.Init(t.Context(), set.Clients()[:1], "lock:"))
+	require.NoError(t, manage.Init(t.Context(), set.Clients()[:1], "lock:"))
 	pool := openPool(t, []string{master.URL()})
 	held := rig.MustAcquire(t, pool, "held")
 	keepLocking := func(event string, d time.Duration) {
@@ -147,13 +147,13 @@ func TestAJobRunsOnceThroughRestartsOrIsRefused(t *testing.T) {
 				return pool.Do(t.Context(), "invoices", func(context.Context) error { runs++; return nil }, redlock.WithOnce(time.Hour))
 			}
 			stock := servers.Start(t, nodes)
-			require.NoError(t, voters.Init(t.Context(), stock.Clients(), "lock:"))
+			require.NoError(t, manage.Init(t.Context(), stock.Clients(), "lock:"))
 			require.ErrorContains(t, run(stock), "appendonly yes")
 			require.Zero(t, runs)
 			require.Empty(t, stock.Server(0).Client().Keys(t.Context(), "*invoices*").Val())
 
 			cured := servers.Start(t, nodes, servers.WithAOF())
-			require.NoError(t, voters.Init(t.Context(), cured.Clients(), "lock:"))
+			require.NoError(t, manage.Init(t.Context(), cured.Clients(), "lock:"))
 			require.NoError(t, run(cured))
 			time.Sleep(ageOfAHold)
 			for _, s := range cured.All() {

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/internal/token"
@@ -32,7 +33,7 @@ func newDistantPool(t *testing.T, r *Rig) distantPool {
 }
 
 func (p distantPool) revoke(t *testing.T, l *redlock.Lock) {
-	nodes, _, errs := token.Revoke(bg, p.servers, "lock:a", "lock:redlock:readers:lock:a", token.ID(l.Token()), 0, time.Minute)
+	nodes, _, errs := manage.Revoke(bg, p.servers, "lock:a", "lock:redlock:readers:lock:a", token.ID(l.Token()), 0, time.Minute)
 	require.Greater(t, nodes, len(p.servers)/2, errs)
 }
 

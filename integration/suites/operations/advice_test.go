@@ -12,8 +12,8 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/timing"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -81,7 +81,7 @@ func TestAServerWithTooManyClientsIsNotTakenForAProxy(t *testing.T) {
 func TestWhoeverSearchesForLocksIsToldToGrantScan(t *testing.T) {
 	s := oneProcess(t)
 	require.NoError(t, s.Client().ACLSetUser(bg, "default", "-scan").Err())
-	require.ErrorContains(t, voters.Init(bg, []*redis.Client{s.Client()}, "lock:"), "grant its user +scan")
+	require.ErrorContains(t, manage.Init(bg, []*redis.Client{s.Client()}, "lock:"), "grant its user +scan")
 	var last error
 	for _, err := range guarded(t, s.URL()).Holdings(bg, "*") {
 		last = err

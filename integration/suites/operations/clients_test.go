@@ -13,8 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/scenario"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -207,7 +207,7 @@ func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 
 func TestOnlyThisLibraryWaitsForLocksThatServersForgot(t *testing.T) {
 	r := NewRig(t, Processes)
-	require.NoError(t, voters.Init(bg, r.Clients(), ""))
+	require.NoError(t, manage.Init(bg, r.Clients(), ""))
 	p := r.Pool(redlock.WithKeyPrefix(""), redlock.WithTTL(10*time.Second), redlock.WithRestartGuard(10*time.Second))
 	theirs := newRedsync(r)
 	mutex := func(name string) *redsync.Mutex {

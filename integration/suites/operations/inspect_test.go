@@ -12,6 +12,7 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
@@ -76,11 +77,11 @@ func TestARevokedLockIsLostAtItsNextRenewalAndNobodyHasItBefore(t *testing.T) {
 		require.Len(t, h.Holders, 1)
 		clients := r.Clients()
 		for _, other := range []string{"00000000", ""} {
-			nodes, _, errs := token.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", other, h.Holders[0].Left, time.Minute)
+			nodes, _, errs := manage.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", other, h.Holders[0].Left, time.Minute)
 			require.Zero(t, nodes, "%v", errs)
 		}
 		require.NoError(t, l.Extend(bg), "it was another lock's ID")
-		nodes, _, errs := token.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", h.Holders[0].ID, h.Holders[0].Left, time.Minute)
+		nodes, _, errs := manage.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", h.Holders[0].ID, h.Holders[0].Left, time.Minute)
 		require.Equal(t, 5, nodes, "%v", errs)
 		_, err = b.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrHeld)
@@ -101,7 +102,7 @@ func TestAllMarksOfARevokedLockLastAsLongAsTheLongest(t *testing.T) {
 		require.NoError(t, clients[i].Set(bg, "lock:a", value, time.Duration(i)*10*time.Second).Err())
 	}
 	revoke := func(clients []*redis.Client) (int, time.Duration) {
-		nodes, lasts, errs := token.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", token.ID(value), time.Second, time.Minute)
+		nodes, lasts, errs := manage.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", token.ID(value), time.Second, time.Minute)
 		require.Equal(t, make([]error, len(clients)), errs)
 		return nodes, lasts
 	}
@@ -133,7 +134,7 @@ func TestALockCanBeRevokedOnAFullServer(t *testing.T) {
 	r.AwaitOwners(l, 5)
 	require.NoError(t, c.ConfigSet(bg, "maxmemory", "1mb").Err())
 	defer c.ConfigSet(bg, "maxmemory", "0")
-	nodes, _, errs := token.Revoke(bg, []*redis.Client{c}, "lock:a", "lock:redlock:readers:lock:a", token.ID(l.Token()), 0, time.Minute)
+	nodes, _, errs := manage.Revoke(bg, []*redis.Client{c}, "lock:a", "lock:redlock:readers:lock:a", token.ID(l.Token()), 0, time.Minute)
 	require.NoError(t, errs[0])
 	require.Equal(t, 1, nodes)
 	require.NoError(t, l.Unlock(bg))

@@ -16,8 +16,8 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
 
@@ -128,7 +128,7 @@ func TestRevokingAFreeLockWorksWhereGetRangeGivesNil(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
 	keys := protocol.Keyspace("lock:")
-	revoked, _, errs := token.Revoke(bg, []*redis.Client{client}, keys.Lock("a"), keys.Readers("a"), "01234567", time.Second, time.Second)
+	revoked, _, errs := manage.Revoke(bg, []*redis.Client{client}, keys.Lock("a"), keys.Readers("a"), "01234567", time.Second, time.Second)
 	require.NoError(t, errs[0])
 	require.Zero(t, revoked)
 }

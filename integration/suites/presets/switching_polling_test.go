@@ -21,8 +21,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/timing"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -91,7 +91,7 @@ func TestSwitchingFleetsShareAHotKey(t *testing.T) {
 func serversAt(t *testing.T, n int, roundTrip time.Duration) (addrs []string) {
 	set := servers.Start(t, n, servers.WithProvider(servers.Processes))
 	if n > 1 {
-		require.NoError(t, voters.Init(t.Context(), set.Clients(), ""))
+		require.NoError(t, manage.Init(t.Context(), set.Clients(), ""))
 	}
 	for _, s := range set.All() {
 		addr := s.Addr()

@@ -8,8 +8,8 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/testkit/timing"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -162,7 +162,7 @@ func TestAKeyspaceIsClearedOnlyWhereNothingSpeaksAgainstIt(t *testing.T) {
 	r := NewRig(t, Processes)
 	refuses := func(why string) {
 		t.Helper()
-		require.ErrorContains(t, voters.Init(bg, r.Clients(), "lock:"), why)
+		require.ErrorContains(t, manage.Init(bg, r.Clients(), "lock:"), why)
 	}
 	c := r.Server(3).Client()
 	require.NoError(t, c.Set(bg, "lock:a*b", "another library's", time.Minute).Err())
@@ -171,8 +171,8 @@ func TestAKeyspaceIsClearedOnlyWhereNothingSpeaksAgainstIt(t *testing.T) {
 	require.NoError(t, c.Set(bg, "another", "application's", 0).Err())
 	// This is another keyspace, whose prefix begins with ours.
 	require.NoError(t, c.HSet(bg, "lock:other:redlock:node", "marker", "x").Err())
-	require.NoError(t, voters.Init(bg, r.Clients(), "lock:"))
-	require.NoError(t, voters.Init(bg, r.Clients(), "lock:"), "again, as nobody has used it")
+	require.NoError(t, manage.Init(bg, r.Clients(), "lock:"))
+	require.NoError(t, manage.Init(bg, r.Clients(), "lock:"), "again, as nobody has used it")
 	r.Server(4).Kill()
 	refuses(r.Server(4).Addr())
 	r.Server(4).Restart()

@@ -123,7 +123,7 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 		agreed.Failover = cli.DefaultFailover
 	}
 	bestEffort := <-found
-	if bestEffort != nil && (!r.guardGiven || r.guard > 0) {
+	if bestEffort != nil && (!r.guardGiven || voters.ModeOf(r.guard) == voters.Guarded) {
 		r.warnOfBestEffort(bestEffort)
 	}
 	if bestEffort != nil && bestEffort.OnMost && !r.guardGiven {
@@ -143,7 +143,7 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	if r.evictionAllowed {
 		opts = append(opts, redlock.WithEvictionAllowed())
 	}
-	if r.guard > 0 && r.guard < cli.DefaultTTL {
+	if voters.ModeOf(r.guard) == voters.Guarded && r.guard < cli.DefaultTTL {
 		opts = append(opts, redlock.WithTTL(r.guard), redlock.WithNodeTimeout(r.guard/4))
 	}
 	switch {

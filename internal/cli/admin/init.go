@@ -8,8 +8,8 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/diagnosis"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -71,8 +71,8 @@ func (r *initRun) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
 	r.Log.BeginWait(cli.Wait{For: "the nodes to be searched for locks", Limit: initTimeout})
-	err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
-	var used *voters.UsedError
+	err := manage.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
+	var used *manage.UsedError
 	if err != nil && !errors.As(err, &used) {
 		waited := r.nodes.Clients[0].Options().ReadTimeout // the same for all
 		err = diagnosis.Keyspace{Nodes: r.nodes.Targets, Prefix: r.prefix, ReadTimeout: waited}.ExplainInit(ctx, err)

@@ -11,7 +11,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/hook"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -171,7 +172,7 @@ func (r *readyRun) check() error {
 		return cli.Usagef("--guard, --failover and --ttl must not be negative")
 	case r.given("quorum") && (r.quorum <= n/2 || r.quorum > n):
 		return cli.Usagef("--quorum %d is impossible with %d nodes: give that of your services, or leave it out for a majority", r.quorum, n)
-	case r.guard > 0 && r.ttl > r.guard:
+	case voters.ModeOf(r.guard) == voters.Guarded && r.ttl > r.guard:
 		return cli.Usagef("--ttl %v is longer than the restart guard of %v: give both as your services have them, or leave --ttl out", r.ttl, r.guard)
 	case n == 1 && r.given("nodes") && cli.IsOneOfEnvNodes(r.nodes.Addr(0)):
 		// An empty server would become a keyspace of its own.
@@ -209,7 +210,7 @@ func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, 
 	ctx, cancel := context.WithTimeout(ctx, max(r.wait, patience))
 	defer cancel()
 	began, explained := time.Now(), false
-	return pool.Ready(readiness.With(ctx, &readiness.Probe{Nodes: wanted, Retry: func(why error, settled bool) bool {
+	return hook.Library.Probe(ctx, pool, wanted, func(why error, settled bool) bool {
 		if settled && time.Since(began) >= r.wait {
 			return false
 		}
@@ -218,7 +219,7 @@ func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, 
 			r.Log.Printf("%s", cli.Explain(why))
 		}
 		return true
-	}}))
+	})
 }
 
 // singleNodeAdvice says what to do if the only node waits, because the next probe will count from

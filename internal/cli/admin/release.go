@@ -9,8 +9,10 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -143,7 +145,7 @@ func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redloc
 	keys := func(i int) (string, string) {
 		return r.nodes.Keys(i).Lock(resource), r.nodes.Keys(i).Readers(resource)
 	}
-	done, lasts, errs := token.RevokeEach(ctx, r.nodes.Clients, keys, r.id, left, r.longestTrust(ctx, who))
+	done, lasts, errs := manage.RevokeEach(ctx, r.nodes.Clients, keys, r.id, left, r.longestTrust(ctx, who))
 	for i, err := range errs {
 		if err != nil {
 			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
@@ -159,7 +161,7 @@ func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redloc
 
 // longestTrust returns for how long a holder may trust a key without a confirmation.
 func (r *releaseRun) longestTrust(ctx context.Context, who *redlock.Holder) time.Duration {
-	if r.group.Guard > 0 {
+	if voters.ModeOf(r.group.Guard) == voters.Guarded {
 		return r.group.Guard
 	}
 	for i, c := range r.nodes.Clients {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -81,6 +82,8 @@ func (p *votingPool) Stats() redlock.Stats {
 	return redlock.Stats{Nodes: []redlock.NodeStats{{Votes: p.lacking.Load() == 0}}}
 }
 
+func (p *votingPool) noVote(int) error { return nil }
+
 // hesitantPool has three nodes, which are all in one state. It is ready while they vote.
 type hesitantPool struct {
 	state atomic.Pointer[redlock.NodeStats]
@@ -95,6 +98,13 @@ func (p *hesitantPool) Ready(ctx context.Context) error {
 
 func (p *hesitantPool) Stats() redlock.Stats {
 	return redlock.Stats{Nodes: slices.Repeat([]redlock.NodeStats{*p.state.Load()}, 3)}
+}
+
+func (p *hesitantPool) noVote(int) error {
+	if n := p.state.Load(); n.NoVote != "" {
+		return reason.Wait{Cause: n.NoVote, Left: time.Minute}
+	}
+	return nil
 }
 
 func TestTheWatchTellsRefusalsFromASlowMachine(t *testing.T) {

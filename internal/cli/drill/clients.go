@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -52,7 +52,7 @@ func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option)
 			default: // the scenario has ended, and nobody reads events
 			}
 		})))
-	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), slices.Concat(opts, s.nodeTimeout.options(), s.opts, more)...); err != nil {
+	if c.pool, err = hook.Library.NewPool(nodes, slices.Concat(opts, s.nodeTimeout.options(), s.opts, more)...); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -129,7 +129,7 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 		for _, c := range clients {
 			if lock, err := c.pool.TryLock(s.ctx, s.resource+"-ready"); err == nil {
 				_ = lock.Unlock(s.ctx)
-			} else if why = s.explain(err); !errors.Is(err, redlock.ErrHeld) {
+			} else if why = s.describe(err, ": ", "; "); !errors.Is(err, redlock.ErrHeld) {
 				return false
 			}
 			for _, n := range c.pool.Stats().Nodes {
@@ -147,7 +147,6 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 		s.allVoted = s.history.Now()
 	}
 	if !ok && s.ctx.Err() == nil {
-		why = strings.Replace(why, ":\n  ", ": ", 1) // the error is printed as one line
 		return fmt.Errorf("the drill has not begun, because not all nodes answer and have a vote: %s", s.names.Replace(why))
 	}
 	return nil

@@ -8,8 +8,9 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // A drill has its own key prefix and a short restart guard, so its clients know nothing of the
@@ -79,11 +80,11 @@ func (v *services) awaitVotes(ctx context.Context) error {
 	defer pool.Close()
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
-	probe := &readiness.Probe{Retry: func(error, bool) bool { return true }}
+	var all []int
 	for i := range v.nodes.Len() {
-		probe.Nodes = append(probe.Nodes, i)
+		all = append(all, i)
 	}
-	return pool.Ready(readiness.With(ctx, probe))
+	return hook.Library.Probe(ctx, pool, all, func(error, bool) bool { return true })
 }
 
 // newPool makes a pool with the services' settings. It only assumes their guard, so it never takes
@@ -91,7 +92,7 @@ func (v *services) awaitVotes(ctx context.Context) error {
 func (v *services) newPool() (*redlock.Pool, error) {
 	const leastNodeTimeout = 2 * time.Second // as for redlock doctor: no lock waits for this pool
 	ttl := cmp.Or(v.agreed.Guard, cli.DefaultTTL)
-	opts := []redlock.Option{redlock.WithLogger(nil), cli.GuardOption(v.agreed.Guard, v.agreed.Guard == 0),
+	opts := []redlock.Option{redlock.WithLogger(nil), cli.GuardOption(v.agreed.Guard, voters.ModeOf(v.agreed.Guard) == voters.BestEffort),
 		redlock.WithFailover(v.agreed.Failover), redlock.WithTTL(ttl),
 		redlock.WithNodeTimeout(min(max(v.nodeTimeout, leastNodeTimeout), ttl/4))}
 	if v.agreed.Nodes == v.nodes.Len() {

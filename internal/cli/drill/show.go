@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -103,13 +104,15 @@ func marginText(margin int) string {
 
 // explain returns why a round failed, with each node's reason on its own line. It leaves out the
 // resource, which the drill has printed before.
-func (s *scenarioRun) explain(err error) string {
-	text := cli.Reason(err)
-	if _, why, ok := strings.Cut(text, `": `); ok {
-		text = why
+func (s *scenarioRun) explain(err error) string { return s.describe(err, ":\n  ", "\n  ") }
+
+// describe is explain with other separators before the first node's reason, and between two.
+func (s *scenarioRun) describe(err error, before, between string) string {
+	text, nodes := hook.Library.Describe(err)
+	if len(nodes) > 0 {
+		text += before + strings.Join(nodes, between)
 	}
-	lines := strings.NewReplacer(": node ", ":\n  node ", "; node ", "\n  node ")
-	return s.names.Replace(lines.Replace(text))
+	return s.names.Replace(cli.Reason(errors.New(text)))
 }
 
 // ms returns a duration in whole milliseconds.

@@ -12,12 +12,12 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/diagnosis"
+	"github.com/redlock/redlock/internal/manage"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // surveyServices finds out who uses the list's key prefix, and what redlock doctor says of the
@@ -37,9 +37,9 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	slots := target.Slots(v.nodes.Targets)
 	rosters, failures := v.readRosters(ctx)
 	unread := slices.IndexFunc(failures, func(err error) bool { return err != nil })
-	bestEffort := voters.FindBestEffort(ctx, v.nodes.Clients, slots, v.prefix()) != nil
+	bestEffort := manage.FindBestEffort(ctx, v.nodes.Clients, slots, v.prefix()) != nil
 	var used bool
-	switch v.agreed, used = voters.AgreedSettings(ctx, v.nodes.Clients, slots, v.prefix()); {
+	switch v.agreed, used = manage.AgreedSettings(ctx, v.nodes.Clients, slots, v.prefix()); {
 	case bestEffort:
 		v.agreed = protocol.Agreement{}
 	case !used:
@@ -69,7 +69,7 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	}
 
 	// 3. Decide whose nodes these are.
-	forbidden := slices.ContainsFunc(health.Nodes, func(n *redlock.NodeHealth) bool { return lacksPermissions(n.Problem) })
+	forbidden := slices.ContainsFunc(health.Nodes, func(n *redlock.NodeHealth) bool { return survey.LacksPermissions(n.Problem) })
 	withProblems := false // nodes without a vote are news only if the services have these settings
 	switch v.kind = unknownServices; {
 	case bestEffort:
@@ -95,8 +95,6 @@ func (v *services) survey(ctx context.Context, failover time.Duration) error {
 	v.warnings = warningsOf(health, withProblems, (used || bestEffort) && !forbidden)
 	return nil
 }
-
-func lacksPermissions(text string) bool { return strings.HasPrefix(text, survey.LacksPermissions) }
 
 // readRosters returns each node's roster, which is empty if it has none, and why it cannot be
 // read, or nil.
@@ -149,7 +147,7 @@ func warningsOf(health *redlock.Health, withProblems, withPermissions bool) (war
 			said = append(said, "before the drill, it had no vote for your services: "+n.Problem)
 		}
 		for _, text := range said {
-			if !withPermissions && lacksPermissions(text) {
+			if !withPermissions && survey.LacksPermissions(text) {
 				continue
 			}
 			if nodesOf[text] == nil {

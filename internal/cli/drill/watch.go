@@ -3,13 +3,15 @@ package drill
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/hook"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 const (
@@ -23,7 +25,13 @@ const (
 type watchedPool interface {
 	Ready(context.Context) error
 	Stats() redlock.Stats
+	noVote(node int) error
 }
+
+// realPool is the watchedPool of a drill.
+type realPool struct{ *redlock.Pool }
+
+func (p realPool) noVote(node int) error { return hook.Library.NoVote(p.Pool, node) }
 
 // watch measures what a scenario's faults do to guarded services. The scenario's clients cannot
 // tell, because their restart delay is shorter. Ready takes none of the services' locks.
@@ -70,7 +78,7 @@ func startWatch(ctx context.Context, pool watchedPool, spare int) *watch {
 			wasReady := w.hasBeenReady()
 			nodes := pool.Stats().Nodes
 			w.noteVotes(cli.DescribeVotes(nodes) == "")
-			if why := refusals(nodes); wasReady && len(why) > spare {
+			if why := refusals(pool, nodes); wasReady && len(why) > spare {
 				w.noteRefusal(why[0])
 			}
 		})
@@ -79,14 +87,17 @@ func startWatch(ctx context.Context, pool watchedPool, spare int) *watch {
 }
 
 // refusals returns the reason of each node that answers, but does not vote.
-func refusals(nodes []redlock.NodeStats) (why []string) {
+func refusals(pool watchedPool, nodes []redlock.NodeStats) (all []string) {
 	for i, n := range nodes {
-		if n.Connected && n.Down == "" && !n.Votes {
-			cause, _, _ := strings.Cut(n.NoVote, ": no vote for another") // that time will have passed
-			why = append(why, fmt.Sprintf("node %d: %s", i+1, cli.NameFlags(cause)))
+		why := pool.noVote(i)
+		if wait := (reason.Wait{}); errors.As(why, &wait) {
+			why = reason.Text(wait.Cause) // its time will have passed
+		}
+		if n.Connected && n.Down == "" && why != nil {
+			all = append(all, fmt.Sprintf("node %d: %s", i+1, cli.Reason(why)))
 		}
 	}
-	return why
+	return all
 }
 
 func (w *watch) noteWait(d time.Duration, ready bool) {
@@ -155,7 +166,7 @@ func (s *scenarioRun) watchServices() (err error) {
 	if s.servicesPool, err = s.pace.services.newPool(); err != nil {
 		return err
 	}
-	s.watch = startWatch(s.ctx, s.servicesPool, s.pace.services.spareNodes())
+	s.watch = startWatch(s.ctx, realPool{s.servicesPool}, s.pace.services.spareNodes())
 	return nil
 }
 

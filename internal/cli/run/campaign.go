@@ -12,8 +12,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/survey"
 )
 
 // minLookInterval bounds how often a standby asks who leads, because it connects anew each time.
@@ -90,7 +90,7 @@ func (c *campaign) followLeader(ctx context.Context) {
 		if !c.states.isQueued() {
 			continue
 		}
-		if h, err := c.pool.Inspect(survey.UpToPermits(ctx, 1), c.name); ctx.Err() == nil {
+		if h, err := hook.Library.InspectPlain(ctx, c.pool, c.name); ctx.Err() == nil {
 			c.states.inspected(h, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/survey"
+	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -73,11 +73,14 @@ func checkOuter(pool *redlock.Pool, keys []string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outerTimeout)
 	defer cancel()
+	inspect := pool.Inspect
 	if len(keys) > 1 { // none is a semaphore
-		ctx = survey.UpToPermits(ctx, 1)
+		inspect = func(ctx context.Context, key string) (*redlock.Holding, error) {
+			return hook.Library.InspectPlain(ctx, pool, key)
+		}
 	}
 	for _, key := range keys {
-		h, err := pool.Inspect(ctx, key)
+		h, err := inspect(ctx, key)
 		if err != nil {
 			return nil // the wait for the lock says what is wrong
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -137,7 +138,7 @@ func (f *flags) check() error {
 		return cli.Usagef("--wait %v is negative: give 0 to try once, or leave it out to wait for ever", f.wait)
 	case f.ttl < minTTL:
 		return cli.Usagef("--ttl %v is too short: give at least %v, because ending the command takes time", f.ttl, minTTL)
-	case f.guard > 0 && f.ttl > f.guard:
+	case f.mode() == voters.Guarded && f.ttl > f.guard:
 		// The guard is a setting of all clients, so this one cannot raise it.
 		return cli.Usagef("--ttl %v is longer than the restart guard: give --ttl %v or less. The lock is renewed for as long as the command runs",
 			f.ttl, f.guard)
@@ -171,12 +172,14 @@ func (f *flags) checkHold() error {
 		return cli.Usagef("%s %v: give a time that exceeds the spread of the hosts' start times, and at least %v", flag, hold, lease.ShortestHold)
 	case hold > longestHold:
 		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
-	case f.onceGiven && f.guard == 0 && f.ttl > cli.DefaultTTL:
+	case f.onceGiven && f.mode() == voters.BestEffort && f.ttl > cli.DefaultTTL:
 		return cli.Usagef("with --best-effort or --guard 0, redlock release could not end the minimum hold of --once after a crash: give --ttl %v or less",
 			cli.DefaultTTL)
 	}
 	return nil
 }
+
+func (f *flags) mode() voters.Mode { return voters.ModeOf(f.guard) }
 
 // hold returns the flag that keeps other hosts out after the job, and for how long; "" and 0 if
 // none was given.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -103,7 +104,7 @@ func (r *runner) supervise(lock *redlock.Lock, args []string, signals <-chan os.
 	if err := lock.Err(); err != nil {
 		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
 	}
-	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, guarded: r.guard > 0,
+	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, guarded: r.mode() == voters.Guarded,
 		reason: r.reason, log: r.log, leftovers: leftovers{rule: r.leftoverRule}}
 	if s.child, err = start(cmd, s.firstKillTime); err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ type Misuse string
 
 // The kinds of Misuse.
 const (
-	ClusterServer   Misuse = "it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient"
+	ClusterServer   Misuse = "it is a cluster node: name the cluster once, by a redis+cluster:// URL (or, in Go, a ClusterClient)"
 	ReadOnlyReplica Misuse = "it is a replica, not a master: give a name that leads to the master"
 	WritableReplica Misuse = "it is a writable replica, on which a lock can get a second owner: list only its master"
 )

@@ -1,4 +1,4 @@
-package voters
+package manage
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
 	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // A new server has no marker, and so looks like one that has lost its data: the first lock would
@@ -29,8 +30,8 @@ import (
 // client gives each node its vote without a restart delay. A client with fewer nodes than Init was
 // given is refused.
 //
-// Init also refuses a keyspace that belongs to best-effort clients (settings_unguarded.go). They
-// ignore its markers, and would go on taking locks.
+// Init also refuses a keyspace that belongs to best-effort clients. They ignore its markers, and
+// would go on taking locks.
 //
 // A repeated call changes nothing. It returns a *UsedError once a client has taken the markers
 // over, or a server has restarted with one.
@@ -64,44 +65,45 @@ func initRefusal(node string, why error) error {
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot.
 // slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
-	return initNodes(ctx, clients, Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, true)
+	return initNodes(ctx, clients, voters.Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, true)
 }
 
 // InitAfterBestEffort is InitSlots for a caller who knows that any best-effort clients have ended.
 func InitAfterBestEffort(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
-	return initNodes(ctx, clients, Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, false)
+	return initNodes(ctx, clients, voters.Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, false)
 }
 
 // initNodes is InitSlots for the slots and the keys of o.
-func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToBestEffort bool) error {
+func initNodes(ctx context.Context, clients []*redis.Client, o voters.Options, yieldToBestEffort bool) error {
 	// 1. Inspect all nodes, as the most lenient pool would that reads markers and names no guard.
 	o.Guard, o.GuardAssumed, o.EvictionAllowed = clock.Forever, true, true
-	cfg := newConfig(o)
 	var names []string
-	var found []inspectionResult
-	var authors markerAuthors
+	var found []server
 	for i, client := range clients {
-		inspection, login := cfg.inspectionCommands(i, alreadyKnown{}), client.Options()
-		sendInTurn(ctx, client, inspection)
-		if err := inspection[0].Err(); err != nil {
-			return &SilentError{Node: i, Why: reason.WithoutSecrets(err, login.Username, login.Password), name: login.Addr}
+		var silence error
+		got := server(voters.Inspect(o, i, func(inspection []redis.Cmder) {
+			sendInTurn(ctx, client, inspection)
+			silence = inspection[0].Err()
+		}))
+		login := client.Options()
+		if silence != nil {
+			return &SilentError{Node: i, Why: reason.WithoutSecrets(silence, login.Username, login.Password), name: login.Addr}
 		}
-		got, err := cfg.judgeForInit(inspection, i, len(clients))
 		names, found = append(names, login.Addr), append(found, got)
-		if err = cmp.Or(err, duplicateError(names, i, func(j int) string { return found[j].server.Process })); err != nil {
+		duplicate := voters.DuplicateError(names, i, func(j int) string { return found[j].Server.Process })
+		if err := cmp.Or(got.obstacle(len(clients)), duplicate); err != nil {
 			return initRefusal(names[i], err)
 		}
-		authors = append(authors, cfg.authorOf(got.stored, got.server, 0))
 	}
-	cfg.Nodes = names
+	o.Nodes = names
 
 	// 2. Leave a keyspace alone that exists, or may have locks. A deploy script may repeat Init for
 	// best-effort clients that list all these nodes. That grows nothing, and so is no mistake.
-	wasUsed, isCleared := slices.ContainsFunc(found, inspectionResult.wasUsed), cfg.areClearedTogether(found)
-	bestEffort := authors.bestEffortUse()
+	wasUsed, isCleared := slices.ContainsFunc(found, server.wasUsed), areClearedTogether(&o, found)
+	bestEffort := voters.BestEffortUseOf(len(found), func(i int) protocol.GuardUse { return found[i].Guard })
 	switch {
 	case yieldToBestEffort && bestEffort != nil && !(bestEffort.OnMost && (wasUsed || isCleared)):
-		return initRefusal(names[bestEffort.Node], UsedByBestEffort)
+		return initRefusal(names[bestEffort.Node], voters.UsedByBestEffort)
 	case wasUsed:
 		used := new(UsedError)
 		for _, got := range found {
@@ -112,7 +114,7 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 		return nil
 	}
 	for i, client := range clients {
-		if err := searchLocks(ctx, client, cfg.KeysOf(i), o.Keys == ""); err != nil {
+		if err := searchLocks(ctx, client, o.KeysOf(i), o.Keys == ""); err != nil {
 			return initRefusal(names[i], err)
 		}
 	}
@@ -120,14 +122,14 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 	// 3. Mark each, unless it has changed meanwhile. That takes two writes. A missing marker may go
 	// missing again, in a flush after the server was used, and a late write would then clear it
 	// wrongly. So a unique marker comes first, and only that is replaced by the cleared one.
-	rosters := cfg.firstRosters(found)
+	rosters := firstRosters(&o, found)
 	for i, client := range clients {
-		run, keys := found[i].server.Run, cfg.KeysOf(i)
+		run, keys := found[i].Server.Run, o.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
-		nonce, err := markDirectly(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
+		nonce, err := markDirectly(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].Stored, To: nonce})
 		if err == nil {
 			mark := protocol.Mark{Key: keys.State(), From: nonce, To: done}
-			if len(clients) == 1 && isFollowed(found[i].server, nil) { // no pool may come before a partition
+			if len(clients) == 1 && voters.IsFollowed(found[i].Server, nil) { // no pool may come before a partition
 				mark.Counters = protocol.Following{Run: run}.Fields()
 			}
 			if rosters != nil {
@@ -145,67 +147,69 @@ func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToB
 // firstRosters returns, by node, the rosters that seat these servers together; nil if they have no
 // seats. A roster names just these runs, so an Init of some servers ends no restart delay in
 // another list of nodes.
-func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
-	if !cfg.hasRoster() {
+func firstRosters(o *voters.Options, found []server) []roster.Roster {
+	if !o.HasRoster() {
 		return nil
 	}
 	var runs []roster.ID
 	var stored []string
 	for _, got := range found {
-		runs, stored = append(runs, roster.IDOf(got.server.Run)), append(stored, got.stored.Roster)
+		runs, stored = append(runs, roster.IDOf(got.Server.Run)), append(stored, got.Stored.Roster)
 	}
-	return roster.Bootstrap(cfg.Nodes, runs, stored, time.Now())
+	return roster.Bootstrap(o.Nodes, runs, stored, time.Now())
 }
 
-// judgeForInit reads the inspection of node i of n. It returns an error if the server must not
-// vote, or has a marker of a keyspace with another number of nodes, or an unknown one. A marker that
-// an earlier Init has left unused is no obstacle.
-func (cfg *config) judgeForInit(inspection []redis.Cmder, i, n int) (inspectionResult, error) {
-	got := cfg.parseInspection(i, inspection)
+// server is what Init has found on a node.
+type server voters.Inspected
+
+// obstacle returns an error if the server must not vote, or has a marker of a keyspace with another
+// number of nodes than n, or an unknown one. A marker that an earlier Init has left unused is no
+// obstacle.
+func (got server) obstacle(n int) error {
 	// A keyspace of n nodes is no error here. InitSlots reports it once it has seen them all.
-	switch m := got.stored.Marker; {
-	case got.fault != nil:
-		return got, got.fault
+	switch m := got.Stored.Marker; {
+	case got.Fault != nil:
+		return got.Fault
 	case m == "", got.writersNodeCount() == n, m.IsByInit() && !got.wasUsed():
-		return got, nil
+		return nil
 	case got.writersNodeCount() == 0:
-		return got, reason.Text("it was used before: redlock doctor says what it needs to vote")
+		return reason.Text("it was used before: redlock doctor says what it needs to vote")
 	}
-	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks",
+	return reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks",
 		got.writersNodeCount(), n)
 }
 
 // writersNodeCount returns how many nodes the writer of the marker had; 0 if that is unknown.
-func (v inspectionResult) writersNodeCount() int {
-	if v.stored.Marker.IsByInit() {
-		return v.stored.Note().Nodes
+func (got server) writersNodeCount() int {
+	if got.Stored.Marker.IsByInit() {
+		return got.Stored.Note().Nodes
 	}
-	terms, _ := v.stored.Marker.Agreement()
+	terms, _ := got.Stored.Marker.Agreement()
 	return terms.Nodes
 }
 
 // wasUsed returns whether the marker shows that the server may have had a vote. Any marker does,
 // except two of the present run: that of Init, and a nonce that was the server's first marker.
-func (v inspectionResult) wasUsed() bool {
-	m := v.stored.Marker
-	return m != "" && (m.IsLegacy() || m.Run() != v.server.Run || !m.IsCleared() && !m.IsNew())
+func (got server) wasUsed() bool {
+	m := got.Stored.Marker
+	return m != "" && (m.IsLegacy() || m.Run() != got.Server.Run || !m.IsCleared() && !m.IsNew())
 }
 
 // lacksVote returns whether the marker keeps the server from voting, under whichever settings: it
 // is missing, of another run, or a nonce.
-func (v inspectionResult) lacksVote() bool {
-	m := v.stored.Marker
-	return m.Run() != v.server.Run || !m.IsVote() && !m.IsCleared()
+func (got server) lacksVote() bool {
+	m := got.Stored.Marker
+	return m.Run() != got.Server.Run || !m.IsVote() && !m.IsCleared()
 }
 
 // areClearedTogether returns whether one Init has marked exactly these servers: each is cleared for
 // so many nodes and, if they have seats, has its own in the same roster as the others.
-func (cfg *config) areClearedTogether(found []inspectionResult) bool {
+func areClearedTogether(o *voters.Options, found []server) bool {
 	for _, got := range found {
-		first, _ := roster.Parse(found[0].stored.Roster, len(found))
-		own, _ := roster.Parse(got.stored.Roster, len(found))
-		seated := own.Own.Run == roster.IDOf(got.server.Run) && slices.Equal(own.Seats, first.Seats)
-		if !got.stored.Marker.IsCleared() || got.writersNodeCount() != len(found) || cfg.hasRoster() && !seated {
+		first, _ := roster.Parse(found[0].Stored.Roster, len(found))
+		own, _ := roster.Parse(got.Stored.Roster, len(found))
+		seated := own.Own.Run == roster.IDOf(got.Server.Run) && slices.Equal(own.Seats, first.Seats)
+		if !got.Stored.Marker.IsCleared() || got.writersNodeCount() != len(found) || o.HasRoster() && !seated {
 			return false
 		}
 	}
@@ -261,7 +265,7 @@ func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark)
 	if err := client.ScriptLoad(ctx, protocol.MarkScript().Source).Err(); err != nil {
 		return protocol.State{}, err
 	}
-	for range maxRosterWrites {
+	for range voters.MaxRosterWrites {
 		cmds := mark.Commands()
 		sendInTurn(ctx, client, cmds)
 		now, replaced, err := mark.Result(cmds)
@@ -281,7 +285,7 @@ func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark)
 // explain.
 func sendInTurn(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
 	for _, cmd := range cmds {
-		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) && slotError(err) == nil {
+		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) && voters.SlotError(err) == nil {
 			return
 		}
 	}

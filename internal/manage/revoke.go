@@ -1,8 +1,7 @@
-package token
+package manage
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -31,12 +30,13 @@ func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id strin
 // RevokeEach is Revoke for nodes whose keys differ, as those of hash slots do.
 func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node int) (key, readers string), id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
 	errs = make([]error, len(clients))
-	marks := make([]time.Duration, len(clients)) // how long each one lasts; 0: there is none
-	call := protocol.Revocation{ID: id, Least: min(left, most).Truncate(time.Millisecond), Most: most}
+	marks := make([]time.Duration, len(clients))        // how long each one lasts; 0: there is none
+	least := min(left, most).Truncate(time.Millisecond) // that a mark has to last
+	// The script replies how long the mark lasts; 0 if there is neither the token nor a mark.
 	ask := func(i int) {
-		call := call
-		call.Key, call.Readers = keysOf(i)
-		cmd := call.Command()
+		key, readers := keysOf(i)
+		cmd := redis.NewDurationCmd(ctx, time.Millisecond,
+			"evalsha", protocol.RevokeScript().Digest, 2, key, readers, id, least.Milliseconds(), most.Milliseconds())
 		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript().Source).Err(); errs[i] == nil {
 			errs[i] = clients[i].Process(ctx, cmd)
 		}
@@ -47,7 +47,7 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 		all.Go(func() { ask(i) })
 	}
 	all.Wait()
-	call.ID, call.Least = "", max(call.Least, slices.Max(marks))
+	id, least = "", max(least, slices.Max(marks)) // without an ID, the script only prolongs a mark
 	for i := range clients {
 		// Nodes without a mark do not count: the holder may have renewed the lock there since.
 		if marks[i] > 0 {
@@ -60,12 +60,5 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 			nodes++
 		}
 	}
-	return nodes, call.Least, errs
-}
-
-// DoneKey returns the name of a key that exists only if no work trusts a token's keys for longer
-// than the default TTL: the rest of their expiry is a minimum hold. Pools without a restart guard
-// write it.
-func DoneKey(keys protocol.Keyspace, id string, since time.Time) string {
-	return keys.Own(fmt.Sprintf("done:%s:%d", id, since.UnixMilli()))
+	return nodes, least, errs
 }
