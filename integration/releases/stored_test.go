@@ -104,8 +104,8 @@ func TestAStoredRosterStays(t *testing.T) {
 		holder.acquired()
 		k.awaitReady(old, time.Minute)
 		k.await("all servers have the new roster", func() bool {
-			rosters := k.fields(rosterField)
-			return len(rosters) == k.Len() && len(slices.Compact(rosters)) == 1
+			seats := k.seats()
+			return len(seats) == k.Len() && len(slices.Compact(seats)) == 1
 		})
 		holder.expect(0)
 		stored := k.fields(rosterField)
@@ -115,6 +115,15 @@ func TestAStoredRosterStays(t *testing.T) {
 		k.lockOnce(checkout)
 		require.Equal(t, stored, k.fields(rosterField))
 	})
+}
+
+// seats returns the records of each server's roster, without its own claim and the checksum.
+func (k *keyspace) seats() (all []string) {
+	for _, roster := range k.fields(rosterField) {
+		words := strings.Fields(roster)
+		all = append(all, strings.Join(words[len(words)-1-k.Len():len(words)-1], " "))
+	}
+	return all
 }
 
 // This release marks the claim of a server whose address it does not find in the roster. Beside a

@@ -18,10 +18,10 @@ import (
 // under Sentinels by its name. Find resolves no name, for a node must be found while its name does
 // not resolve. Its errors do not quote the argument, which may have a password.
 func (n *Nodes) Find(name string) (int, error) {
-	if hasPassword(name) {
-		return 0, Usagef("--node has a password, which ps shows to every user of this machine: give only host:port")
-	}
 	name = strings.TrimSpace(name)
+	if hasPassword(name) && !slices.Contains(n.Names(), name) { // the name of a master under Sentinels has an @
+		return 0, Usagef("--node has a login or a password, which ps shows to every user of this machine: give only host:port")
+	}
 	var found []int
 	servers, hasGroup := make([]string, n.Len()), false
 	for i, t := range n.Targets {

@@ -33,7 +33,7 @@ func TestASlotIsFoundByItsNumberAndAMasterByItsName(t *testing.T) {
 
 func TestANodeIsFoundByTheSpellingsThatPeopleType(t *testing.T) {
 	spellings := [][]string{ // the first is listed
-		{"redis-1.locks.svc:6379", "redis-1", "REDIS-1.locks:6379", "redis-1.locks.svc.", "rediss://user@redis-1.locks.svc/0", " redis-1\n"},
+		{"redis-1.locks.svc:6379", "redis-1", "REDIS-1.locks:6379", "redis-1.locks.svc.", "rediss://redis-1.locks.svc/0", " redis-1\n"},
 		{"redis-10.locks.svc:6380", "redis-10", "redis-10.locks.svc"},
 		{"127.0.0.1:7001", "localhost:7001", "redis://127.0.0.1:7001/"},
 		{"127.0.0.1:7002"},

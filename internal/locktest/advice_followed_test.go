@@ -100,7 +100,7 @@ func TestALimitIsLiftedAsAdvised(t *testing.T) {
 		"WithMaxWait": {WithMaxWait(time.Second), WithMaxWait(-1)},
 	}, func(t *testing.T, _ string, r row) {
 		refusal := testPool(t, NewPeers(t, 3), r.byDefault).Do(bg, "a", nothing, r.none)
-		require.ErrorContains(t, refusal, "leave the option out, also of the pool's options")
+		require.ErrorContains(t, refusal, "leave it out (in Go, also of the pool's options)")
 
 		p := testPool(t, NewPeers(t, 3))
 		first := resultOf(t, func() error { return p.Do(bg, "a", lasts(time.Minute)) })
@@ -152,7 +152,7 @@ func TestAdvisedOptionsOfACallAreAccepted(t *testing.T) {
 		"a hold above the lease": {lease, []LockOption{WithMinHold(time.Hour)}, []LockOption{WithMinHold(time.Hour), maxHold},
 			"use WithMaxHold"},
 		"a grace above the limit": {maxHold, []LockOption{WithGrace(2 * time.Second)},
-			[]LockOption{WithGrace(2 * time.Second), WithMaxHold(time.Minute)}, "raise that limit"},
+			[]LockOption{WithGrace(2 * time.Second), WithMaxHold(time.Minute)}, "raise WithMaxHold"},
 	}, func(t *testing.T, _ string, r row) {
 		p := testPool(t, NewPeers(t, 3), r.byDefault)
 		require.ErrorContains(t, p.Do(bg, "a", nothing, r.wrong...), r.says)
@@ -188,8 +188,8 @@ func TestAdvisedOptionsOfAPoolAreAccepted(t *testing.T) {
 		"polling and fair":     {server, []Option{polling, WithFair()}, []Option{WithFair()}, "replace WithPolling by WithFair"},
 		"polling on a cluster": {cluster, []Option{polling}, nil, "leave it out"},
 		"a guard and none":     {server, []Option{WithBestEffort(), WithRestartGuard(guard)}, []Option{WithBestEffort()}, "leave one out"},
-		"votes and no guard":   {cluster, []Option{WithBestEffort(), WithClusterVotes(3)}, []Option{WithBestEffort()}, "leave out WithClusterVotes"},
-		"votes on a server":    {server, []Option{WithClusterVotes(3)}, nil, "leave them out"},
+		"votes and no guard":   {cluster, []Option{WithBestEffort(), WithClusterVotes(3)}, []Option{WithBestEffort()}, "in Go, WithClusterVotes"},
+		"votes on a server":    {server, []Option{WithClusterVotes(3)}, nil, "in Go, WithClusterVotes"},
 		"a short guard": {server, []Option{WithRestartGuard(time.Second)}, []Option{WithRestartGuard(time.Second), WithTTL(time.Second)},
 			"set WithTTL(1s)"},
 		"a large quorum": {server, []Option{WithQuorum(AtLeast(2))}, []Option{WithQuorum(AtLeast(1))}, "use at most 1"},

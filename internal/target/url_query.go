@@ -124,7 +124,7 @@ var cures = []cure{
 	{names: "database dbindex virtual_host", advice: "name it db, as in ?db=1"},
 	{names: "keyPrefix prefix", advice: "leave it out, and set WithKeyPrefix"},
 	{names: "dial_timeout write_timeout pool_timeout", advice: "give it a unit, as in 500ms"},
-	// Its commas would cut a list of nodes.
+	// It is not ignored, because the commas of a second value would cut a list of nodes.
 	{names: "retry_on_error", advice: "leave it out"},
 	{names: "ssl_cert_reqs verifyPeer ssl[verify_peer] ssl[allow_self_signed]", isTLS: true,
 		advice: "leave it out, and for a private CA " + reason.GiveCA + "; or write skip_verify=true, with which anybody can pose as the server"},

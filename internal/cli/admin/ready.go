@@ -14,6 +14,7 @@ import (
 	"github.com/redlock/redlock/internal/hook"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // readyDialTimeout applies unless a URL has a dial_timeout. On new servers no wait begins before
@@ -232,7 +233,11 @@ func singleNodeAdvice(nodes []redlock.NodeStats, wait time.Duration) string {
 }
 
 // completeNode offers the listed addresses to the shell.
-func (r *readyRun) completeNode(*cobra.Command, []string, string) (addrs []string, _ cobra.ShellCompDirective) {
+func (r *readyRun) completeNode(cmd *cobra.Command, _ []string, _ string) (addrs []string, _ cobra.ShellCompDirective) {
+	// For a completion cobra parses the flags twice, which would list each node twice.
+	list := cmd.Flag("nodes").Value.(pflag.SliceValue)
+	_ = list.Replace(slices.Compact(slices.Sorted(slices.Values(list.GetSlice())))) // it takes any strings
+
 	_ = r.withNodes(func(context.Context) error { // without a list there is nothing to offer
 		for i, t := range r.nodes.Targets {
 			if t.Slot.InCluster() {

@@ -1,4 +1,4 @@
-package token
+package manage
 
 import (
 	"testing"
@@ -9,6 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
 
@@ -19,11 +20,11 @@ func TestAKeyIsRevokedInItsLastMillisecond(t *testing.T) {
 		defer server.Stop()
 		client := redis.NewClient(&redis.Options{Dialer: server.Dial, MaintNotificationsConfig: goredis.NoNotifications()})
 		defer client.Close()
-		token := New(time.Now(), "me")
-		require.NoError(t, client.Do(t.Context(), "set", "a", token, "px", 1000).Err())
+		owner := token.New(time.Now(), "me")
+		require.NoError(t, client.Do(t.Context(), "set", "a", owner, "px", 1000).Err())
 		time.Sleep(time.Second)
 
-		nodes, lasts, errs := Revoke(t.Context(), []*redis.Client{client}, "a", "readers", ID(token), 0, time.Minute)
+		nodes, lasts, errs := Revoke(t.Context(), []*redis.Client{client}, "a", "readers", token.ID(owner), 0, time.Minute)
 		require.NoError(t, errs[0])
 		require.Equal(t, 1, nodes)
 		require.Equal(t, time.Millisecond, lasts)
