@@ -47,7 +47,7 @@ func (q Quorum) of(n int) (int, error) {
 		return 0, usageError("WithQuorum: below a majority two callers could hold one lock; of %d nodes at least %d must grant", n, protocol.Majority(n))
 	}
 	if k > n {
-		return 0, usageError("WithQuorum: a quorum of %d can never be reached with %d nodes; use at most %d", k, n, n)
+		return 0, usageError("WithQuorum(%d) can never be reached with %d nodes; use at most %d", k, n, n)
 	}
 	return k, nil
 }

@@ -131,7 +131,8 @@ func TestAHugeFileIsRefusedUnread(t *testing.T) {
 
 func TestEveryPasswordOfAListIsRedacted(t *testing.T) {
 	n := Nodes{List: NodeList{URLs: []string{"redis://u:p%40w@a:1", "redis+sentinel://:s@a:1?master_name=m&password=x%2By", "lone@b:1"}}}
-	require.Equal(t, "*** *** *** *** *** *** user a:1 says", n.Redact("p%40w p@w s x%2By x+y lone user a:1 says"))
+	require.Equal(t, "*** *** *** *** *** *** user a:1 says", n.RedactOutput("p%40w p@w s x%2By x+y lone user a:1 says"))
+	require.Equal(t, "*** *** *** *** *** lone user a:1 says", n.Redact("p%40w p@w s x%2By x+y lone user a:1 says"))
 }
 
 func TestMessagesNameFlags(t *testing.T) {

@@ -128,10 +128,17 @@ func (n *Nodes) Close() {
 }
 
 // Redact replaces the nodes' passwords in a text: as they are, and as their URLs spell them.
-func (n *Nodes) Redact(text string) string {
+func (n *Nodes) Redact(text string) string { return n.redact(text, passwordInURL) }
+
+// RedactOutput is Redact for what a user's command has printed, which may be the URLs. It also hides
+// a lone word before the @, which many clients take for the password. We never send or show that
+// word, so our own messages keep any that equals it.
+func (n *Nodes) RedactOutput(text string) string { return n.redact(text, secretInURL) }
+
+func (n *Nodes) redact(text string, secret *regexp.Regexp) string {
 	var secrets []string
 	for _, entry := range n.List.URLs {
-		for _, found := range passwordInURL.FindAllStringSubmatch(target.WithScheme(entry), -1) {
+		for _, found := range secret.FindAllStringSubmatch(target.WithScheme(entry), -1) {
 			inLogin, _ := url.PathUnescape(found[1])
 			inQuery, _ := url.QueryUnescape(found[2])
 			_, recoded, _ := strings.Cut(url.UserPassword("", inLogin).String(), ":")
@@ -141,5 +148,7 @@ func (n *Nodes) Redact(text string) string {
 	return reason.Hide(text, secrets...)
 }
 
-// passwordInURL also matches a lone word before the @, which many clients take for the password.
-var passwordInURL = regexp.MustCompile(`//(?:[^:/?]*:)?([^/?]*)@|[?&]password=([^&]*)`)
+var (
+	passwordInURL = regexp.MustCompile(`//[^:/?]*:([^/?]*)@|[?&]password=([^&]*)`)
+	secretInURL   = regexp.MustCompile(`//(?:[^:/?]*:)?([^/?]*)@|[?&]password=([^&]*)`)
+)

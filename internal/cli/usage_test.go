@@ -111,6 +111,7 @@ func TestNoRefusalAdvisesAnotherGuard(t *testing.T) {
 		"run --ttl 60 k -- true":                  "give --ttl 30s or less",
 		"lead --ttl 60 k -- true":                 "give --ttl 30s or less",
 		"run --guard 10s k -- true":               "give --ttl 10s or less",
+		"run --guard -1s k -- true":               "or 0 for none",
 		"ready --ttl 60":                          "leave --ttl out",
 		"ready --quorum 2":                        "that of your services",
 		"run --best-effort --guard 30s k -- true": "leave out --guard",

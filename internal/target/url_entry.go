@@ -19,9 +19,9 @@ import (
 const (
 	serverForm   = "write host:port or redis://:password@host:port/db, with rediss:// for TLS"
 	socketForm   = "for a socket, write unix://:password@/path/to/redis.sock?db=0"
-	clusterForm  = "for a cluster, write redis+cluster://:password@host:port?addr=host2:port, with rediss+cluster:// for TLS"
-	sentinelForm = "for Sentinels, write redis+sentinel://host:26379/0?addr=host2:26379&master_name=NAME&password=PASSWORD, " +
-		"with rediss+sentinel:// for TLS"
+	clusterForm  = "for a cluster, write rediss+cluster://:password@host:port?addr=host2:port, or redis+cluster:// without TLS"
+	sentinelForm = "for Sentinels, write rediss+sentinel://host:26379/0?addr=host2:26379&master_name=NAME&password=PASSWORD, " +
+		"or redis+sentinel:// without TLS"
 )
 
 const (

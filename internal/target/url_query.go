@@ -140,7 +140,7 @@ var cures = []cure{
 
 const (
 	emptyPasswords = "auth_empty_password sentinel_auth_empty_password"
-	checkElsewhere = "no URL can ask for that, so make the check in a TLS tunnel (or, in Go, in a client's TLSConfig)"
+	checkElsewhere = "no URL can ask for that, so leave it out once the check is made in a TLS tunnel (or, in Go, in a client's TLSConfig)"
 )
 
 // blameParameter returns what to do about a URL that go-redis has refused for its query. Its own

@@ -13,8 +13,10 @@ const (
 	//
 	//   - markers, stamps and the restart delay: it writes none, and only its lock script reads the
 	//     marker, to keep out of a guarded keyspace (marker.go, settings_author.go);
-	//   - inspections after the first on a connection, and their verdicts, except on Garnet, on a
-	//     writable replica and on a slot that is not served (inspection.go);
+	//   - the copying of fence counters to a server that has lost its data (counters.go);
+	//   - regular inspections, except in a cluster, and their verdicts, as on eviction. It refuses
+	//     only Garnet, a writable replica and a slot that is not served (inspection.go);
+	//   - the comparison of its list of nodes and its quorum with other clients' (settings.go);
 	//   - all comparison of clocks (clock_tracker.go);
 	//   - the evidence that a master has not been replaced: its replicas, a cluster's other masters
 	//     and the signs of a fail-back (failover_*.go, slot.go, failback.go);
@@ -27,10 +29,10 @@ const (
 
 // ModeOf returns the mode of a pool with this restart guard.
 func ModeOf(guard time.Duration) Mode {
-	if guard == 0 {
-		return BestEffort
+	if guard > 0 {
+		return Guarded
 	}
-	return Guarded
+	return BestEffort
 }
 
 // Mode returns the pool's mode.

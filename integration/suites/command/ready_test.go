@@ -42,8 +42,8 @@ func TestReadyRefusesBadArgumentsBeforeItChangesANode(t *testing.T) {
 	for arg, says := range map[string]string{
 		"--node=127.0.0.1:1":                 "not in the list",
 		"--node=":                            "not in the list", // an unset variable
-		"--node=secret@127.0.0.1:1":          "not in the list",
-		"--node=redis://:secret@127.0.0.1:1": "has a password",
+		"--node=secret@127.0.0.1:1":          "has a login or a password",
+		"--node=redis://:secret@127.0.0.1:1": "has a login or a password",
 		"redis://:secret@127.0.0.1:1":        "takes no arguments",
 		"--wait=-1":                          "negative",
 		"--guard=-1s":                        "negative",

@@ -29,7 +29,7 @@ func TestEachMistakeWithTLSGetsItsAdvice(t *testing.T) {
 			config *tls.Config
 			says   string
 		}{
-			"no TLS":                 {addr, nil, "use rediss:// or a TLSConfig"},
+			"no TLS":                 {addr, nil, "use rediss:// .or, in Go, a TLSConfig"},
 			"an unknown CA":          {addr, &tls.Config{RootCAs: expired.Roots}, "--cacert.*RootCAs"},
 			"another host name":      {addr, &tls.Config{RootCAs: good.Roots, ServerName: "other"}, "ServerName"},
 			"an expired server":      {outdated, &tls.Config{RootCAs: expired.Roots}, "renew its certificate"},

@@ -119,7 +119,7 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	cmd.Stdout, cmd.Stderr = out, out
 	setOwnGroup(cmd) // Ctrl-C must not end it: the drill may need it to start the nodes again
 	err = cmd.Run()
-	if output = (commandOutput{flag, i, readOutput(out, o.Redact)}); err == nil {
+	if output = (commandOutput{flag, i, readOutput(out, o.RedactOutput)}); err == nil {
 		return output, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -16,7 +16,7 @@ func TestACommandsOutputLosesOnlyTheNodesPasswords(t *testing.T) {
 		f, err := os.Open(clitest.TempFile(t, output))
 		require.NoError(t, err)
 		defer f.Close()
-		return readOutput(f, nodes.Redact)
+		return readOutput(f, nodes.RedactOutput)
 	}
 	require.Equal(t, "+ login *** ***", read("+ login s3cret-value lone-word\n"))
 	require.NotContains(t, read("s3cret-value"+strings.Repeat(".", 1994)), "value", "at the cut")
