@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/examples/move"
@@ -299,18 +298,21 @@ func within(t *testing.T, d time.Duration) context.Context {
 func overlap(t *testing.T, first, second move.Locker, patience time.Duration) (both bool) {
 	t.Helper()
 	name := "payout:" + rand.Text()
-	var refusal error
+	var refusalTook time.Duration
 	require.NoError(t, first.Do(within(t, time.Minute), name, func(context.Context) error {
-		refusal = second.Do(within(t, patience), name, func(context.Context) error { both = true; return nil })
+		began := time.Now()
+		_ = second.Do(within(t, patience), name, func(context.Context) error { both = true; return nil })
+		refusalTook = time.Since(began)
 		return nil
 	}))
 	take := func() error {
 		return second.Do(within(t, 20*time.Second), name, func(context.Context) error { return nil })
 	}
 	err := take()
+	const grace = 5 * time.Second
 	// redsync's random tries can outlast the grace. That is interrupted work for an outer lock,
 	// which then stays for a second grace: just as long as Locks waits.
-	if errors.Is(refusal, redsync.ErrFailed) && errors.Is(err, redlock.ErrHeld) {
+	if refusalTook >= grace && errors.Is(err, redlock.ErrHeld) {
 		err = take()
 	}
 	require.NoError(t, err)
