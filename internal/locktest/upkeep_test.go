@@ -99,9 +99,12 @@ func TestUpkeepIsBoundedWhateverTheSizeOfTheFleet(t *testing.T) {
 		"best effort":            {false, "0", 65, 6},
 		"best effort, a replica": {false, "1", 100, 6},
 		"guarded":                {true, "0", 95, 11},
-		"guarded, a replica":     {true, "1", 245, 11}, // it is probed,
+		"guarded, a replica":     {true, "1", 245, 11}, // the replica is probed
 	}
-	for role, more := range map[string]int{"idle": 0, "holding": 15, "standby": 125} {
+	// What a role sends more than an idle pool, if the jitter makes each renewal as early as it can.
+	type extra struct{ commands, bytes int }
+	roles := map[string]extra{"idle": {}, "holding": {15, 1600}, "standby": {125, 10_000}}
+	for role, more := range roles {
 		t.Run(role, func(t *testing.T) {
 			inBubbles(t, rows, func(t *testing.T, _ string, r row) {
 				ps, opts := blankPeers(t, 1), bestEffort(t)
@@ -113,8 +116,8 @@ func TestUpkeepIsBoundedWhateverTheSizeOfTheFleet(t *testing.T) {
 				ctx, more := timeout(t, seconds*time.Second), more
 				switch role {
 				case "holding":
-					if r.guarded {
-						more *= 4 // an only node is renewed ten times in a TTL, instead of three
+					if r.guarded { // an only node is renewed ten times in a TTL, instead of three
+						more = extra{4 * more.commands, 4 * more.bytes}
 					}
 					mustLock(t, p)
 				case "standby":
@@ -124,8 +127,8 @@ func TestUpkeepIsBoundedWhateverTheSizeOfTheFleet(t *testing.T) {
 				<-ctx.Done()
 				require.LessOrEqual(t, int(sent.dials.Load()), 6)
 				require.LessOrEqual(t, int(sent.wholeInfos.Load()), r.wholeInfos, "it reads all of INFO")
-				require.LessOrEqual(t, int(sent.commands.Load()), r.commands+more)
-				require.LessOrEqual(t, int(sent.bytes.Load()), 50*r.commands+80*more)
+				require.LessOrEqual(t, int(sent.commands.Load()), r.commands+more.commands)
+				require.LessOrEqual(t, int(sent.bytes.Load()), 50*r.commands+more.bytes)
 			})
 		})
 	}
