@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Unpacks packages of another Debian release into a directory, with all that they depend on:
 #
-#   ./unpack.sh DIRECTORY trixie-backports golang-1.25-go
+#   ./unpack.sh DIRECTORY trixie valkey-server
 #
 # It needs apt, and changes nothing in the system. The mirror is this machine's own, or DEBIAN_MIRROR. The exit code is 3 if the mirror no
 # longer has that release or its packages.

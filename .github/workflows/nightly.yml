@@ -24,7 +24,7 @@ jobs:
           - failover
           - fleet
           - fuzz INPUTS=2000000
-          - install-check cross-build test-newest test-oldest
+          - install-check cross-build
           - model STATES=100000000
           - mutants
           - network

@@ -19,7 +19,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # the binaries get the newest fixes of the standard library
           cache: false # nothing from an earlier job gets into a release
       - run: make dist TAG="$GITHUB_REF_NAME"

@@ -39,7 +39,7 @@ var changes = []change{
 	// Chance. Maps go by the time and draw nothing, because a cache makes its maps only in the
 	// first bubble that needs them.
 	before("runtime/rand.go", "	mp := getg().m\n	c := &mp.chacha8\n", "	if bubble := getg().bubble; bubble != nil {\n		return mix64(uint64(bubble.now))\n	}\n"),
-	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
+	{"internal/runtime/maps/runtime_alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
 	{"runtime/select.go", "j := cheaprandn(uint32(norder + 1))", "j := uint32(draw() % uint64(norder+1))"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(draw())"},
 	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.draw"},
