@@ -139,18 +139,14 @@ func TestTransactionsWork(t *testing.T) {
 	require.NoError(t, c.Incr(ctx, "n").Err())
 }
 
-// longChannel is for subscriptions of go-redis, whose version 9.21 hangs on a RESP3 push of less
-// than 36 bytes.
-const longChannel = "announcements"
-
 func TestPublishReachesSubscribers(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, n *Node, c *redis.Client) {
 		ctx := testContext(t)
-		sub := c.Subscribe(ctx, longChannel)
+		sub := c.Subscribe(ctx, "news")
 		defer func() { _ = sub.Close() }()
 		_, err := sub.Receive(ctx)
 		require.NoError(t, err)
-		heard, err := c.Eval(ctx, "return redis.call('PUBLISH', ARGV[1], 'hello')", nil, longChannel).Int()
+		heard, err := c.Eval(ctx, "return redis.call('PUBLISH', ARGV[1], 'hello')", nil, "news").Int()
 		require.NoError(t, err)
 		require.Equal(t, 1, heard)
 		m, err := sub.ReceiveMessage(ctx)

@@ -53,7 +53,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 		require.NoError(t, c.Set(ctx, "k", 1, 0).Err())
 	}
 	// Bring the nodes into all states that could keep a goroutine from ending.
-	sub := nodes.Node(0).Client().Subscribe(ctx, longChannel)
+	sub := nodes.Node(0).Client().Subscribe(ctx, "news")
 	_, err = sub.Receive(ctx)
 	require.NoError(t, err)
 	dial(t, nodes.Node(0).Addr()).send("BLPOP list 0")

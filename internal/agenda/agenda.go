@@ -40,9 +40,8 @@ type Due struct {
 // Agenda is a set of items, ordered by when they are due. One goroutine calls Wait, HasJumped and
 // TakeDue; any may call the rest.
 type Agenda[T Item] struct {
-	clock clock.Clock   // set by New, then read-only
-	timer *time.Timer   // signals rang; set under mu
-	rang  chan struct{} // ends Wait
+	clock clock.Clock // set by New, then read-only
+	timer *time.Timer // ends Wait; set under mu
 
 	mu      sync.Mutex // guards the fields below, and all entries. No other mutex is taken under it
 	list    []T        // all items, also those that TakeDue has returned
@@ -55,18 +54,7 @@ type Agenda[T Item] struct {
 
 // New returns an empty agenda.
 func New[T Item](c clock.Clock) *Agenda[T] {
-	a := &Agenda[T]{clock: c, rang: make(chan struct{}, 1), tick: longestTick}
-	// A timer's own channel would hang Go 1.25 under synctest, if Reset(0) found a goroutine
-	// waiting there (go.dev/issue/76052).
-	a.timer = time.AfterFunc(clock.Forever, a.ring)
-	return a
-}
-
-func (a *Agenda[T]) ring() {
-	select {
-	case a.rang <- struct{}{}:
-	default:
-	}
+	return &Agenda[T]{clock: c, timer: time.NewTimer(clock.Forever), tick: longestTick}
 }
 
 // Add adds an item. It is not due before Set says so.
@@ -137,7 +125,7 @@ func (a *Agenda[T]) Wait(stop <-chan struct{}) bool {
 	case <-stop:
 		a.timer.Stop()
 		return false
-	case <-a.rang:
+	case <-a.timer.C:
 		return true
 	}
 }

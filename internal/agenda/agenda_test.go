@@ -34,7 +34,6 @@ func TestWaitEndsWhenAnItemIsDueByItsLatestTime(t *testing.T) {
 	})
 }
 
-// With a timer's own channel, this hangs on Go 1.25.
 func TestAnItemThatIsDueAtOnceEndsAWaitEachTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, it := New[*item](clock.New()), new(item)

@@ -29,7 +29,7 @@ func GroupFlags(cmd *cobra.Command, groups []FlagGroup) {
 					set.AddFlag(f)
 				}
 			}
-			fmt.Fprintf(&flags, "\n%s:\n%s", group.Heading, flagUsages(set))
+			fmt.Fprintf(&flags, "\n%s:\n%s", group.Heading, set.FlagUsages())
 		}
 		printHelp(cmd, flags.String())
 	})
@@ -44,16 +44,11 @@ func putExamplesFirst(root *cobra.Command) {
 			standard(cmd, args)
 			return
 		}
-		printHelp(cmd, "\nFlags:\n"+flagUsages(cmd.Flags()))
+		printHelp(cmd, "\nFlags:\n"+cmd.Flags().FlagUsages())
 	})
 }
 
 func printHelp(cmd *cobra.Command, flags string) {
 	fmt.Fprintf(cmd.OutOrStdout(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\n%s",
 		cmd.UseLine(), cmd.Example, cmd.Long, flags)
-}
-
-func flagUsages(set *pflag.FlagSet) string {
-	// Older versions of pflag print the default that acceptSeconds empties.
-	return strings.ReplaceAll(set.FlagUsages(), " (default )", "")
 }

@@ -14,10 +14,6 @@ import (
 type Client struct {
 	Server  *redis.Options // also of a failover client
 	Cluster *redis.ClusterOptions
-
-	// instance tells cluster clients apart. Those of v9.21 do not copy their options, so a new one
-	// may share them with the old.
-	instance *redis.ClusterClient
 }
 
 // maxWrappers ends the search in a wrapper that contains itself.
@@ -47,7 +43,6 @@ func Unwrap(c redis.UniversalClient) (Client, error) {
 		case found.mayBeMock() && isMock(c):
 			return Client{}, reason.Text("a mock of redismock, which cannot answer a pool's own connections: " + forTesting)
 		case found != Client{}:
-			found.instance = clusterClientIn(v)
 			return found, nil
 		}
 		inner := embeddedClients(reflect.Indirect(v))
@@ -85,21 +80,6 @@ func optionsOf(v reflect.Value) (found Client, err error) {
 		return Client{}, errRing
 	}
 	return found, nil
-}
-
-// clusterClientIn returns the cluster client that v is or embeds, or nil.
-func clusterClientIn(v reflect.Value) *redis.ClusterClient {
-	for range maxWrappers {
-		if v.IsValid() && v.Type() == reflect.TypeFor[*redis.ClusterClient]() {
-			return (*redis.ClusterClient)(v.UnsafePointer())
-		}
-		inner := embeddedClients(reflect.Indirect(v))
-		if len(inner) != 1 {
-			break
-		}
-		v = inner[0]
-	}
-	return nil
 }
 
 // embeddedClients returns the values of v's embedded fields that have the commands of Redis. A

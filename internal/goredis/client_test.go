@@ -36,8 +36,8 @@ func TestUnwrapFindsTheEmbeddedClient(t *testing.T) {
 		plain:                                   {Server: plain.Options()},
 		struct{ *redis.Client }{plain}:          {Server: plain.Options()},
 		&describing{options: plain.Options()}:   {Server: plain.Options()},
-		cluster:                                 {Cluster: cluster.Options(), instance: cluster},
-		struct{ *redis.ClusterClient }{cluster}: {Cluster: cluster.Options(), instance: cluster},
+		cluster:                                 {Cluster: cluster.Options()},
+		struct{ *redis.ClusterClient }{cluster}: {Cluster: cluster.Options()},
 	} {
 		for name, wrapped := range map[string]redis.UniversalClient{
 			"bare":                    c,

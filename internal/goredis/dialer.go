@@ -11,10 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Dialer returns a dialer that uses TLS unless config is nil. It differs from that of go-redis in
-// two ways. It heeds its ctx during the TLS handshake, which v9.21 does not. And each call sends
-// its own DNS queries: a shared resolver would make it wait for an earlier call's, which may be
-// lost.
+// Dialer returns a dialer that uses TLS unless config is nil. Unlike that of go-redis, each call
+// sends its own DNS queries: a shared resolver would make it wait for an earlier call's, which may
+// be lost.
 func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		r := cmp.Or(net.DefaultResolver, new(net.Resolver))

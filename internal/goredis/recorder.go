@@ -9,7 +9,7 @@ import (
 
 // noMetrics is a redis.OTelRecorder that records nothing. Each of our connections has a client of
 // its own, and go-redis gives each client a new pool name. With the recorder of
-// redis.SetOTelRecorder, every dial would add time series. Clients can have their own since v9.24.
+// redis.SetOTelRecorder, every dial would add time series.
 type noMetrics struct{}
 
 // Enabled spares go-redis the work of measuring.

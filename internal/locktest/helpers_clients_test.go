@@ -60,21 +60,6 @@ func closedAtTheEnd(t *testing.T, c redis.UniversalClient) redis.UniversalClient
 	return c
 }
 
-// newFailoverClient calls redis.NewFailoverClient outside of virtual time: v9.21 looks a name up,
-// which package net cannot do there.
-var newFailoverClient = func() func(*redis.FailoverOptions) *redis.Client {
-	options, clients := make(chan *redis.FailoverOptions), make(chan *redis.Client)
-	go func() { // ends with the process
-		for o := range options {
-			clients <- redis.NewFailoverClient(o)
-		}
-	}()
-	return func(o *redis.FailoverOptions) *redis.Client {
-		options <- o
-		return <-clients
-	}
-}()
-
 func clusterClient(t *testing.T, o any) redis.UniversalClient {
 	return closedAtTheEnd(t, redis.NewClusterClient(o.(*redis.ClusterOptions)))
 }
@@ -89,7 +74,7 @@ var clientKinds = map[string]clientKind{
 		},
 	},
 	"failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		return closedAtTheEnd(t, newFailoverClient(o.(*redis.FailoverOptions)))
+		return closedAtTheEnd(t, redis.NewFailoverClient(o.(*redis.FailoverOptions)))
 	}},
 	"our failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
 		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))

@@ -87,10 +87,6 @@ func ParseURL(text string) (URL, error) {
 
 	// 2. Let go-redis read it, under a scheme that it knows.
 	u.Scheme = "redis" + scheme[1]
-	if strings.HasSuffix(u.Host, "]") {
-		// go-redis 9.21 would put an IPv6 address without a port into brackets twice.
-		u.Host += ":6379"
-	}
 	switch scheme[2] {
 	case "cluster":
 		return parseCluster(u)

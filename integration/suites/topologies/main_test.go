@@ -21,7 +21,6 @@ const (
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // the tests mostly wait; the command line overrides it
 	logging.Disable()                  // unreachable servers are expected here
-	// go-redis 9.21 looks up the placeholder in a failover client's Addr.
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("these tests ask no name server")
 	}}
