@@ -210,8 +210,7 @@ func (r *Recorder) MeasureDelay(ctx context.Context) {
 
 // lossText returns the Text of a [Lost] record.
 func lossText(err error) string {
-	var lost *redlock.LostError
-	if errors.As(err, &lost) {
+	if lost, ok := errors.AsType[*redlock.LostError](err); ok {
 		switch lost.Reason {
 		case redlock.LossMaxHold:
 			return MaxHoldReached

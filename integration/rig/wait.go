@@ -121,8 +121,7 @@ func heldUp(ctx context.Context) (sum time.Duration) {
 // IfSlow returns t for an assertion about err. It marks a failure as a matter of timing if err says
 // that nodes were too slow, and so never if the call has succeeded.
 func IfSlow(t testing.TB, err error) testing.TB {
-	var lost *redlock.LostError
-	if errors.As(err, &lost) {
+	if lost, ok := errors.AsType[*redlock.LostError](err); ok {
 		if lost.Reason == redlock.LossSilence {
 			return timing.Sensitive(t)
 		}

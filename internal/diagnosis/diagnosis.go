@@ -91,8 +91,7 @@ func IsSilent(n *redlock.NodeHealth) bool {
 
 // ExplainInit adds the cause to an error of manage.Init, if a node has not answered.
 func (k Keyspace) ExplainInit(ctx context.Context, err error) error {
-	var silent *manage.SilentError
-	if errors.As(err, &silent) {
+	if silent, ok := errors.AsType[*manage.SilentError](err); ok {
 		silent.Why = k.Explain(ctx, silent.Node, silent.Why)
 	}
 	return err

@@ -16,12 +16,10 @@ func (h HungUp) Error() string { return string(h) }
 
 // IsHangUp returns whether the other end has closed or reset the connection.
 func IsHangUp(err error) bool {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return (op.Op == "read" || op.Op == "write") && !op.Timeout()
 	}
-	var call *os.SyscallError // go-redis takes the OpError off an error of its login
-	if errors.As(err, &call) {
+	if call, ok := errors.AsType[*os.SyscallError](err); ok {
 		return slices.Contains([]string{"read", "write", "wsarecv", "wsasend"}, call.Syscall) && !call.Timeout()
 	}
 	return errors.As(err, new(HungUp)) ||

@@ -29,8 +29,7 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has
 // ended ctx comes first.
 func (r *runner) notAcquired(ctx context.Context, err error) error {
-	var by signalError
-	if errors.As(context.Cause(ctx), &by) {
+	if by, ok := errors.AsType[signalError](context.Cause(ctx)); ok {
 		number, _ := by.Signal.(syscall.Signal)
 		return cli.Exitf(cli.ExitSignal+int(number), "not acquired: %v while waiting", by.Signal)
 	}
@@ -54,8 +53,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 
 // holderOf returns who was in the way of an acquire; nil if that is not known.
 func holderOf(err error) *redlock.Holder {
-	var denial *redlock.QuorumError
-	if errors.As(err, &denial) {
+	if denial, ok := errors.AsType[*redlock.QuorumError](err); ok {
 		return denial.Holder
 	}
 	return nil

@@ -36,12 +36,10 @@ var errStartedLate = cli.Exitf(cli.ExitLost, "the command was not started, becau
 // startError returns an error with the exit code that a shell would use.
 func startError(name string, err error) error {
 	name = cli.Excerpt(name)
-	var wrapped *exec.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*exec.Error](err); ok {
 		err = wrapped.Err
 	}
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		err = path.Err
 	}
 	switch {

@@ -66,8 +66,7 @@ func (r *runner) lead(name string, args []string) error {
 	err = c.run()
 
 	// 3. The exit code is the command's, or says what ended the campaign.
-	var exit *cli.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*cli.ExitError](err); ok {
 		return exit
 	}
 	return r.notAcquired(c.ctx, err)

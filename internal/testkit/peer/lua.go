@@ -85,8 +85,7 @@ func (in *interpreter) run(s script, keys, args []string) resp.Value {
 	l.G.Global.RawSetString("KEYS", in.list(keys))
 	l.G.Global.RawSetString("ARGV", in.list(args))
 	l.Push(l.NewFunctionFromProto(s.code))
-	var err *lua.ApiError
-	if errors.As(l.PCall(0, 1, nil), &err) {
+	if err, ok := errors.AsType[*lua.ApiError](l.PCall(0, 1, nil)); ok {
 		if reply := fromLua(err.Object); reply.Kind == resp.Error {
 			return reply
 		}
