@@ -58,8 +58,7 @@ func (h *History) findLeftoversOn(ctx context.Context, prefix string, server *re
 	seen := map[string]bool{} // SCAN may return a key twice
 	keys := server.Scan(ctx, 0, escapeGlob(prefix)+"*", 1000).Iterator()
 	count := 0
-	for keys.Next(ctx) {
-		key := keys.Val()
+	for key := range keys.Vals(ctx) {
 		resource, _ := permit.Parse(strings.TrimPrefix(key, prefix))
 		if strings.HasPrefix(resource, protocol.Reserved) || seen[key] {
 			continue
