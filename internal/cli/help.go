@@ -21,6 +21,7 @@ type FlagGroup struct {
 // Names that cmd lacks are skipped, so that commands can share their groups.
 func GroupFlags(cmd *cobra.Command, groups []FlagGroup) {
 	cmd.SetHelpFunc(func(*cobra.Command, []string) {
+		showSwitchesBare(cmd)
 		var flags strings.Builder
 		for _, group := range groups {
 			set := &pflag.FlagSet{SortFlags: false}
@@ -40,11 +41,22 @@ func GroupFlags(cmd *cobra.Command, groups []FlagGroup) {
 func putExamplesFirst(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		showSwitchesBare(cmd)
 		if !cmd.HasExample() {
 			standard(cmd, args)
 			return
 		}
 		printHelp(cmd, "\nFlags:\n"+cmd.Flags().FlagUsages())
+	})
+}
+
+// showSwitchesBare keeps pflag from printing [=true|false] after each switch, by hiding the method
+// by which it recognises one. The flags must have been parsed.
+func showSwitchesBare(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = struct{ pflag.Value }{f.Value}
+		}
 	})
 }
 
