@@ -20,9 +20,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work"/{lists,archives}/partial "$to"
 touch "$work/status"
-for name in "$suite" "${suite%-backports}"; do # a backport depends on packages of its release
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $name main"
-done | uniq >"$work/sources.list"
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$work/sources.list"
 cat >"$work/apt.conf" <<END
 Dir::Etc { SourceList "$work/sources.list"; SourceParts "-"; };
 Dir::State "$work";

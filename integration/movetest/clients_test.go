@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -44,9 +43,8 @@ func TestStep1TakesOneDeployWithEveryUniversalClientOfAMaster(t *testing.T) {
 		variants := map[string]redis.UniversalOptions{"DB 0": o}
 		if !testing.Short() || name == "RouteByLatency" {
 			variants["DB 3"] = inDB3
-			if enableCache(&inDB3) { // go-redis then selects the database in another way
-				variants["DB 3, cache"] = inDB3
-			}
+			inDB3.ClientSideCacheConfig = new(redis.ClientSideCacheConfig) // go-redis then selects the database in another way
+			variants["DB 3, cache"] = inDB3
 		}
 		for variant, o := range variants {
 			t.Run(name+", "+variant, func(t *testing.T) {
@@ -129,15 +127,6 @@ func newClient(t *testing.T, o redis.UniversalOptions) redis.UniversalClient {
 	client := redis.NewUniversalClient(&o)
 	t.Cleanup(func() { _ = client.Close() })
 	return client
-}
-
-// enableCache turns client-side caching on. It returns false with a go-redis that has none.
-func enableCache(o *redis.UniversalOptions) bool {
-	config := reflect.ValueOf(o).Elem().FieldByName("ClientSideCacheConfig")
-	if config.IsValid() {
-		config.Set(reflect.New(config.Type().Elem()))
-	}
-	return config.IsValid()
 }
 
 const masterName = "locks"

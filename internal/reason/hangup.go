@@ -19,6 +19,7 @@ func IsHangUp(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return (op.Op == "read" || op.Op == "write") && !op.Timeout()
 	}
+	// go-redis takes the OpError off an error of its login.
 	if call, ok := errors.AsType[*os.SyscallError](err); ok {
 		return slices.Contains([]string{"read", "write", "wsarecv", "wsasend"}, call.Syscall) && !call.Timeout()
 	}

@@ -26,7 +26,7 @@ func parseCluster(u *url.URL) (_ URL, err error) {
 	}
 	query := u.Query()
 
-	// 1. What go-redis would ignore or refuse, in some versions or in all.
+	// 1. What go-redis would ignore or refuse.
 	var n URL
 	for _, db := range append(query["db"], strings.Trim(u.Path, "/")) {
 		if strings.Trim(db, "0") != "" {

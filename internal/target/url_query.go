@@ -16,8 +16,7 @@ import (
 
 // tuning has the names of the parameters that a pool has no use for.
 var tuning = []string{
-	// Only some versions of go-redis accept these. The command has to take a service's URL whichever
-	// version each was built with.
+	// go-redis. The command has to take a service's URL, whichever version each was built with.
 	`(pipeline_)?(pool_size|min_idle_conns|read_buffer_size|write_buffer_size)|max_(idle|active)_conns`,
 	`route_by_latency_tolerance|conn_max_lifetime_reap_interval|dialer_retries|dialer_retry_timeout`,
 	`context_timeout_enabled|disable_identity|identity_suffix`,
@@ -53,7 +52,7 @@ func dropNeedless(u *url.URL, overTLS bool) {
 	})
 }
 
-// The switches of TLS. Only some versions of go-redis know the second, which is for a cluster.
+// The switches of TLS. The second is for a cluster.
 const skipVerify, verifyNodeHost = "skip_verify", "tls_verify_node_host"
 
 var switches = []string{skipVerify, verifyNodeHost}
@@ -62,8 +61,7 @@ func isOn(query url.Values, name string) bool {
 	return query.Get(name) == "true" || query.Get(name) == "1"
 }
 
-// checkParameters refuses what go-redis would take in silence, or only in some of its versions. The
-// command has to agree with a service, whichever version each was built with.
+// checkParameters refuses what go-redis would take in silence.
 func checkParameters(u *url.URL, overTLS bool) error {
 	query := u.Query()
 	for _, name := range switches {

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -27,9 +26,6 @@ func TestTheREADMEsProgramLocksAtOnceOnANewServer(t *testing.T) {
 }
 
 func TestTheREADMEsProgramAndTheCommandTakeAURLOfRedisPy(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux reads its CAs from SSL_CERT_FILE")
-	}
 	cert := servers.NewCertificate(t)
 	_, addr := servers.StartTLS(t, cert, servers.WithPassword("p@ss/word"))
 	url := "rediss://default:p%40ss%2Fword@" + addr + "/1?ssl_cert_reqs=required&socket_timeout=5&health_check_interval=30"

@@ -21,6 +21,7 @@ const (
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // the tests mostly wait; the command line overrides it
 	logging.Disable()                  // unreachable servers are expected here
+	// go-redis looks up the name in the Addr of a new client.
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("these tests ask no name server")
 	}}

@@ -1,8 +1,8 @@
 package run
 
 import (
+	"errors"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,16 +87,12 @@ func (h helpValue) Set(text string) error {
 	return h.Value.Set(text)
 }
 
-// IsBoolFlag keeps pflag from showing a default in the help.
-func (helpValue) IsBoolFlag() bool { return true }
-
-// unknownFlag matches pflag's errors, whose types are not in all versions.
-var unknownFlag = regexp.MustCompile(`^unknown (?:shorthand flag: '(\w)'|flag: -(-[\w-]+))`)
-
 // insteadOf returns the flag that an error is about, and what replaces it if it is one of flock's.
 func insteadOf(err error) (flag, instead string) {
-	if parts := unknownFlag.FindStringSubmatch(err.Error()); parts != nil {
-		flag = "-" + parts[1] + parts[2]
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		if flag = "-" + unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" {
+			flag = "-" + flag
+		}
 	}
 	switch flag {
 	case "-x", "-e", "--exclusive":
