@@ -40,8 +40,10 @@ for dir in "${@%%:*}"; do
 done
 go build -o "$bin/" ./runner
 [ ${#plain[@]} -eq 0 ] || go test -vet=off -ldflags=-w -c -o "$bin/" "${plain[@]}"
-# With an instrumented Lua interpreter, redlocktest's nodes miss the node timeout on a busy machine.
-[ ${#raced[@]} -eq 0 ] || go test -vet=off -race -c -o "$bin/" "${raced[@]}"
+# With an instrumented Lua interpreter, redlocktest's nodes miss the node timeout on a busy machine. Without the experiment's
+# setting, memory that the interpreter allocates would keep the history of its former use, which gives false reports.
+[ ${#raced[@]} -eq 0 ] ||
+	GOEXPERIMENT=nosizespecializedmalloc go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" "${raced[@]}"
 # Tests build these programs again. Only the linker is left for them, or compilers would take the processors from their neighbours.
 go -C .. build -ldflags=-s -o "$bin/" ./cmd/redlock
 go -C ../examples/payments build -ldflags=-s -o "$bin/"
