@@ -69,3 +69,13 @@ func TestCodeWithoutALicenceIsRefused(t *testing.T) {
 	_, err := licences(packagesOf(t, []string{"a/a.go", "b/LICENSE"}, "b", "a"))
 	require.ErrorContains(t, err, "has no licence file")
 }
+
+func TestAllCodeOfTheCommandHasALicence(t *testing.T) {
+	t.Chdir("../..")
+	for _, p := range platforms {
+		packages, err := p.linked()
+		require.NoError(t, err)
+		_, err = licences(packages)
+		require.NoError(t, err, p.name())
+	}
+}

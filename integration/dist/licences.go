@@ -15,7 +15,6 @@ import (
 // A goPackage has the fields of "go list -json" that locate a package.
 type goPackage struct {
 	Dir    string
-	Root   string    // GOROOT, for the standard library
 	Module *goModule // nil for the standard library
 }
 
@@ -26,7 +25,13 @@ type goModule struct {
 
 // linked returns the packages in the platform's binary that are not ours.
 func (p platform) linked() ([]goPackage, error) {
-	out, err := p.goCommand("list", "-deps", "-json=Dir,Root,Module", commandPackage)
+	out, err := p.goCommand("list", "-deps", "-json=Dir,Module", commandPackage)
+	if err != nil {
+		return nil, err
+	}
+	// A package's own Root will not do: for one that Go vendors, it can be that of our module of the
+	// same name.
+	goRoot, err := p.goCommand("env", "GOROOT")
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +43,7 @@ func (p platform) linked() ([]goPackage, error) {
 		}
 		if pkg.Module == nil {
 			// Package managers move GOROOT's own licence away. This copy has the same text.
-			pkg.Dir = filepath.Join(pkg.Root, "src", "vendor", "golang.org", "x", "net")
+			pkg.Dir = filepath.Join(string(bytes.TrimSpace(goRoot)), "src", "vendor", "golang.org", "x", "net")
 			pkg.Module = &goModule{Path: "go", Dir: pkg.Dir}
 		}
 		if !pkg.Module.Main {
