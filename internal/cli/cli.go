@@ -7,12 +7,12 @@ import (
 	"errors"
 	"io"
 	"os"
-	"regexp"
 	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // The library's defaults. All clients of the nodes must have the same guard and failover time.
@@ -69,9 +69,17 @@ func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	return exit.Code
 }
 
-// unknownShorthand matches an error of pflag that repeats the whole argument, whose rest may be a
-// password, as in -aSECRET.
-var unknownShorthand = regexp.MustCompile(`(?s)^unknown shorthand flag: '(.+?)' in -.*`)
+// UnknownFlag returns the flag that an error of pflag calls unknown, as -a or --all, or else "".
+func UnknownFlag(err error) string {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	switch {
+	case !ok:
+		return ""
+	case unknown.GetSpecifiedShortnames() != "":
+		return "-" + unknown.GetSpecifiedName()
+	}
+	return "--" + unknown.GetSpecifiedName()
+}
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
@@ -109,7 +117,11 @@ fish or powershell, see "redlock completion --help".`,
 			// The flag belongs to a command that we do not have.
 			return cmd.ValidateArgs(cmd.Flags().Args())
 		}
-		return Usagef("%s; see %s --help", unknownShorthand.ReplaceAllString(err.Error(), "unknown flag: -$1"), cmd.CommandPath())
+		// pflag would repeat the whole argument, whose rest may be a password, as in -aSECRET.
+		if flag := UnknownFlag(err); flag != "" {
+			return Usagef("unknown flag: %s; see %s --help", flag, cmd.CommandPath())
+		}
+		return Usagef("%s; see %s --help", err, cmd.CommandPath())
 	})
 	putExamplesFirst(root)
 	return root

@@ -58,6 +58,14 @@ func TestTheHabitsOfFlockAreExplained(t *testing.T) {
 	}
 }
 
+func TestAnUnknownFlagIsNamedWithoutItsValue(t *testing.T) {
+	for line, flag := range map[string]string{"list -aSECRET": "-a", "run -qaSECRET k": "-a", "run --pass=SECRET k": "--pass"} {
+		said := refusal(t, strings.Fields(line)...)
+		assert.Contains(t, said, "unknown flag: "+flag+";")
+		assert.NotContains(t, said, "SECRET")
+	}
+}
+
 func TestHelpBeginsWithExamplesAndIsShort(t *testing.T) {
 	s := cli.Streams{}
 	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -89,12 +88,7 @@ func (h helpValue) Set(text string) error {
 
 // insteadOf returns the flag that an error is about, and what replaces it if it is one of flock's.
 func insteadOf(err error) (flag, instead string) {
-	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if flag = "-" + unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" {
-			flag = "-" + flag
-		}
-	}
-	switch flag {
+	switch flag = cli.UnknownFlag(err); flag {
 	case "-x", "-e", "--exclusive":
 		instead = "leave it out, because a lock is exclusive unless you give -s"
 	case "--timeout":
