@@ -40,8 +40,8 @@ for dir in "${@%%:*}"; do
 done
 go build -o "$bin/" ./runner
 [ ${#plain[@]} -eq 0 ] || go test -vet=off -ldflags=-w -c -o "$bin/" "${plain[@]}"
-# With an instrumented Lua interpreter, redlocktest's nodes miss the node timeout on a busy machine. Without the experiment's
-# setting, memory that the interpreter allocates would keep the history of its former use, which gives false reports.
+# With an instrumented Lua interpreter, redlocktest's nodes miss the node timeout on a busy machine. Go's size-specialised allocator
+# does not tell the detector when an uninstrumented package reuses memory, which gives false reports.
 [ ${#raced[@]} -eq 0 ] ||
 	GOEXPERIMENT=nosizespecializedmalloc go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" "${raced[@]}"
 # Tests build these programs again. Only the linker is left for them, or compilers would take the processors from their neighbours.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -75,7 +76,8 @@ func TestAllCodeOfTheCommandHasALicence(t *testing.T) {
 	for _, p := range platforms {
 		packages, err := p.linked()
 		require.NoError(t, err)
-		_, err = licences(packages)
+		files, err := licences(packages)
 		require.NoError(t, err, p.name())
+		require.True(t, slices.ContainsFunc(files, func(f file) bool { return f.name == "licenses/go/LICENSE" }), p.name())
 	}
 }

@@ -77,7 +77,7 @@ func TestDocsNameDeclarationsThatExist(t *testing.T) {
 	} {
 		declared := mentions(t, c.files, c.declared)
 		for _, m := range mentions(t, pages, c.named) {
-			if m.file == resultsPage {
+			if m.file == resultsPage && kind == "make target" {
 				continue // it is generated, and each row is about the commit that it names
 			}
 			exists := slices.ContainsFunc(declared, func(d mention) bool { return d.text == m.text })
