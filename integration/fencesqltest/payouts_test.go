@@ -204,6 +204,26 @@ func TestAReleasedTableKeepsItsPayoutsUntilTheManualsStatementHasRun(t *testing.
 	})
 }
 
+func TestTheManualsStatementsGiveAReleasedTableTheIndexOfSchema(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/upgrading.md")
+	require.NoError(t, err)
+	statements := []string{releasedSchema}
+	for _, block := range regexp.MustCompile("(?s)```sql\n(.*?)\n```").FindAllStringSubmatch(string(page), -1) {
+		statements = append(statements, strings.Split(block[1], "\n")...)
+	}
+	indexAfter := func(statements ...string) (definition string) {
+		db := servers.Postgres(t).Open(t)
+		for _, statement := range statements {
+			_, err := db.Exec(statement)
+			require.NoError(t, err, statement)
+		}
+		require.NoError(t, db.QueryRow("SELECT pg_get_indexdef('unsent'::regclass)").Scan(&definition))
+		return definition
+	}
+	require.Equal(t, indexAfter(ledger.Schema), indexAfter(statements...))
+}
+
 // payoutRun plays a case in virtual time, which stands still while a goroutine waits for the
 // database.
 type payoutRun struct {
