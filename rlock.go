@@ -21,7 +21,7 @@ import (
 // one pool that wait together share a lock on the nodes. They have the same Lock.Token, and lose
 // the lock together.
 //
-// Package fencesql does not fence a read lock, so a reader's slow commit can land after the next
+// Package fencesql refuses a read lock, because a reader's slow commit could land after the next
 // writer has read. Its Store.Tx says how to use a shared lock of the database instead.
 func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, blocking, optionsOfCall(append(slices.Clip(opts), forReading)))

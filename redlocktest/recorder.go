@@ -148,8 +148,8 @@ func (r *Recorder) remove(l *RecordedLock) {
 	r.locks[key] = kept
 }
 
-// Close closes the client's pool, which releases its locks. It records these releases and
-// [ClientEnded].
+// Close closes the client's pool, which ends its locks and leaves their keys to expire. It records
+// [Releasing] for each lock, and then [ClientEnded].
 func (r *Recorder) Close(pool *redlock.Pool) error {
 	r.mu.Lock()
 	var all []*RecordedLock
