@@ -71,8 +71,8 @@ func (l *Lock) Token() string {
 // highest it has seen, and must check and write atomically. Nothing else stops a process that was
 // paused while holding the lock.
 //
-// A token is from 1 to 9e15, so it fits a JSON number. Renewals do not change it. A lock on several
-// resources has one token for all of them.
+// A token is from 1 to 9e15, so it fits an int64 and a JSON number. Rely only on its order.
+// Renewals do not change it. A lock on several resources has one token for all of them.
 func (l *Lock) Fence() uint64 {
 	if l.isZero() {
 		return 0
