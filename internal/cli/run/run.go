@@ -61,10 +61,11 @@ The command gets these variables, but not REDLOCK_NODES:
 
 Exit codes: the command's own, 128 + n if signal n ended the job or the wait, or
   117  another client holds the lock (-E sets another code)
-  118  too few nodes answered, or they reject the login
+  118  too few nodes answered, or they reject the login or lack a setting
   119  the lock was lost, or the job was ended because it was about to be,
        or redlock gave up on processes that KILL has not ended
-  125  wrong arguments, or the nodes belong to clients with other settings
+  125  wrong arguments, or the nodes belong to clients with other settings,
+       or --once is refused because most servers have no AOF
   126  the command cannot be executed
   127  the command or its interpreter was not found`
 
