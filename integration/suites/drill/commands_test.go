@@ -155,11 +155,15 @@ func TestACommandWithoutEffectIsReportedWithItsOutput(t *testing.T) {
 	}
 }
 
-func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
+func TestACommandThatTakesTooLongIsKilledWithItsChildren(t *testing.T) {
 	t.Parallel()
+	pipe, closed := filepath.Join(t.TempDir(), "pipe"), make(chan error, 1)
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
+	go func() { _, err := os.ReadFile(pipe); closed <- err }() // until the child has ended
 	r := launch(t, "one-node --settle 0 --cmd-timeout 2s"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 5)),
-		"--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}")
+		"--stop-cmd", "sleep 100 >"+pipe+" & wait # {node}", "--start-cmd", "true {node}")
 	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 2s")
+	require.NoError(t, clitest.Await(t, "the end of the command's child", closed))
 }
 
 // failsOver returns a command that fails over one of the nodes. The old master goes on for a while.

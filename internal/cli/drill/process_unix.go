@@ -12,10 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setOwnGroup makes a command a process group, so that it does not get the terminal's signals. The
-// whole group is killed if the command's context ends.
+// setOwnGroup makes a command a process group in a new session, so that it has no terminal: it gets
+// no Ctrl-C, and a prompt fails instead of stopping it. The whole group is killed if the command's
+// context ends.
 func setOwnGroup(c *exec.Cmd) {
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	c.Cancel = func() error { return unix.Kill(-c.Process.Pid, unix.SIGKILL) }
 	c.WaitDelay = time.Second
 }
