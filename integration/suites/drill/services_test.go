@@ -8,6 +8,8 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -140,11 +142,11 @@ func TestADrillLeavesAnIdleServiceItsVotes(t *testing.T) {
 	}
 }
 
-// The master has no AOF, so its failover passes, and yet it is not fit for every job.
-func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testing.T) {
-	t.Parallel()
+// underSentinel starts a master, a replica with this priority, and a Sentinel. It returns their URL,
+// and the manual's command for their failover.
+func underSentinel(t *testing.T, priority int) (pair *servers.Set, url, command string) {
 	processes := servers.WithProvider(servers.NeedsProcesses(t))
-	pair := servers.Start(t, 2, processes, servers.WithArgs("--repl-diskless-sync-delay", "0"))
+	pair = servers.Start(t, 2, processes, servers.WithArgs("--repl-diskless-sync-delay", "0", "--replica-priority", strconv.Itoa(priority)))
 	host, port, _ := net.SplitHostPort(pair.Server(0).Addr())
 	require.NoError(t, pair.Server(1).Client().Do(t.Context(), "replicaof", host, port).Err())
 	require.Eventually(t, func() bool {
@@ -154,13 +156,30 @@ func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testi
 	sentinel := servers.Start(t, 1, processes, servers.WithSentinel()).Server(0).Addr()
 	watcher := redis.NewSentinelClient(&redis.Options{Addr: sentinel})
 	defer watcher.Close()
-	require.NoError(t, watcher.Monitor(t.Context(), "locks", host, port, "1").Err())
-	url := "redis+sentinel://" + sentinel + "?master_name=locks"
+	require.NoError(t, watcher.Monitor(t.Context(), "group-1", host, port, "1").Err())
+	recipe := regexp.MustCompile(`--failover-cmd '(.* sentinel failover .*)'`).FindStringSubmatch(clitest.ReadFile(t, "../../../docs/drills.md"))
+	require.NotNil(t, recipe, "the manual has no drill under Sentinel")
+	require.Contains(t, recipe[1], "-p 26379")
+	_, port, _ = net.SplitHostPort(sentinel)
+	return pair, "redis+sentinel://" + sentinel + "?master_name=group-1", strings.Replace(recipe[1], "26379", port, 1)
+}
+
+func TestAFailoverThatSentinelRefusesFailsAtOnce(t *testing.T) {
+	t.Parallel()
+	const neverPromote = 0
+	_, url, command := underSentinel(t, neverPromote)
+	launch(t, "failover --settle 0 --failover 2s --cmd-timeout 10s"+roomy, "--nodes", url, "--failover-cmd", command).
+		RequireExit(cli.ExitIncomplete, "--failover-cmd for node 1: exit status 1", "NOGOODSLAVE")
+}
+
+// The master has no AOF, so its failover passes, and yet it is not fit for every job.
+func TestAFailoverUnderSentinelEndsWithTheServicesVoteAndDoctorsWarning(t *testing.T) {
+	t.Parallel()
+	pair, url, command := underSentinel(t, 100)
 	s := newService(t, []string{url}, briefGuard)
 
 	files := newFiles(t)
-	r := launch(t, "failover --settle 0 --failover 2s"+roomy+files.flags(), "--nodes", url,
-		"--failover-cmd", "redis-cli -u redis://"+sentinel+" sentinel failover locks")
+	r := launch(t, "failover --settle 0 --failover 2s"+roomy+files.flags(), "--nodes", url, "--failover-cmd", command)
 	r.RequireExit(cli.ExitOK)
 	s.requireVotes()
 	files.requireBesideTheVerdict(r, "it has no AOF", "your services need every node", pair.Server(0).Addr())
