@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -34,10 +35,15 @@ type clusterSite struct {
 	dir   string
 	url   string
 	files files
+	first string // shell code that paste puts before the manual's --failover-cmd
 }
 
 func newClusterSite(t *testing.T, votes int) clusterSite {
-	c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1}, servers.WithPassword(clusterPassword))
+	return newClusterSiteOf(t, votes, servers.ClusterSpec{Shards: 3, Replicas: 1})
+}
+
+func newClusterSiteOf(t *testing.T, votes int, spec servers.ClusterSpec, opts ...servers.Option) clusterSite {
+	c := servers.StartCluster(t, spec, append(opts, servers.WithPassword(clusterPassword))...)
 	s := clusterSite{Cluster: c, t: t, dir: t.TempDir(), url: c.URL(votes), files: newFiles(t)}
 	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "nodes.txt"), []byte(s.url), 0o600))
 	for name, script := range map[string]string{
@@ -56,7 +62,8 @@ func (s clusterSite) paste(text, flags string) *clitest.Process {
 	blocks := regexp.MustCompile("(?s)```sh\n(redlock drill .*?)\n```").FindAllStringSubmatch(clitest.ReadFile(s.t, "../../../docs/cluster.md"), -1)
 	for _, block := range blocks {
 		if strings.Contains(block[1], text) {
-			return clitest.Launch(s.t, nil, nil, clitest.InShell("exec "+block[1]+" --settle 0 --failover 2s"+roomy+flags+s.files.flags()),
+			line := strings.Replace(block[1], "--failover-cmd '", "--failover-cmd '"+s.first, 1)
+			return clitest.Launch(s.t, nil, nil, clitest.InShell("exec "+line+" --settle 0 --failover 2s"+roomy+flags+s.files.flags()),
 				clitest.Env("PATH="+s.dir+":"+os.Getenv("PATH"), "REDISCLI_AUTH="+clusterPassword), func(c *exec.Cmd) { c.Dir = s.dir })
 		}
 	}
@@ -155,6 +162,29 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	require.NotContains(t, doctor(), "advice")
 }
 
+func TestACrashInAClusterAcceptsAnySuccessor(t *testing.T) {
+	t.Parallel()
+	c := newClusterSiteOf(t, 3, servers.ClusterSpec{Shards: 3, Replicas: 2, NodeTimeout: 3 * time.Second})
+	old := c.Master(lastSlot)
+	replicas := old.Replicas()
+	clitest.WriteScript(t, filepath.Join(c.dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n")
+	c.first = "redis-cli -e -h {replica-host} -p {replica-port} config set cluster-replica-no-failover yes || exit;"
+	r := c.paste("KILL", "--ttl 10s")
+	c.playSystemd("kill -s STOP", old, func() {
+		old.Freeze()
+		require.Eventually(t, func() bool {
+			return !slices.ContainsFunc(replicas, func(m *servers.Member) bool {
+				fields, err := m.Replication()
+				return err != nil || strings.HasSuffix(old.Addr(), ":"+fields["master_port"])
+			})
+		}, clitest.Patience, 10*time.Millisecond, "a replica still follows the old master")
+	})
+	c.playSystemd("kill -s KILL", old, old.Kill)
+	c.playSystemd("restart", old, old.Restart)
+	r.RequireExit(cli.ExitOK)
+	c.requireFailover(lastSlot, old, "restarted", "restarted")
+}
+
 func TestAFailoverInAClusterWithOneVoteIsOnTheServicesShard(t *testing.T) {
 	t.Parallel()
 	const prefix = "lock:orders:"
@@ -189,7 +219,7 @@ func TestFailoversThatGoWrongInACluster(t *testing.T) {
 	r := c.paste("KILL", "--cmd-timeout 8s")
 	c.playSystemd("kill -s STOP", old, old.Freeze)
 	c.playSystemd("kill -s CONT", old, old.Thaw)
-	r.RequireExit(cli.ExitIncomplete, "has no other master")
+	r.RequireExit(cli.ExitIncomplete, "exit status 1", "no replica took over")
 
 	// 3. A supervisor restarts the master before the cluster has missed it.
 	r = c.paste("cluster failover", "--cmd-timeout 8s --failover-cmd 'systemctl restart redis-server@{port}'")
