@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -183,6 +184,25 @@ func TestACrashInAClusterAcceptsAnySuccessor(t *testing.T) {
 	c.playSystemd("restart", old, old.Restart)
 	r.RequireExit(cli.ExitOK)
 	c.requireFailover(lastSlot, old, "restarted", "restarted")
+}
+
+// The replica connects to its master from 127.0.0.1.
+func TestAReplicaInAClusterHasTheAddressThatItAnnounces(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs the address 127.0.0.2")
+	}
+	t.Parallel()
+	c := newClusterSiteOf(t, 1, servers.ClusterSpec{Shards: 1, Replicas: 1}, servers.WithArgs("--bind", "127.0.0.1", "127.0.0.2"))
+	master := c.Master(0)
+	replica := master.Replicas()[0]
+	announced := strings.Replace(replica.Addr(), "127.0.0.1", "127.0.0.2", 1)
+	require.NoError(t, replica.Client().ConfigSet(t.Context(), "cluster-announce-ip", "127.0.0.2").Err())
+	require.Eventually(t, func() bool {
+		return strings.Contains(master.Client().ClusterNodes(t.Context()).Val(), announced+"@")
+	}, clitest.Patience, 10*time.Millisecond)
+	c.AwaitWhole()
+	c.first = "echo {replica-host}:{replica-port}; exit 1;"
+	c.paste("cluster failover", "").RequireExit(cli.ExitIncomplete, `printed "`+announced+`"`)
 }
 
 func TestAFailoverInAClusterWithOneVoteIsOnTheServicesShard(t *testing.T) {

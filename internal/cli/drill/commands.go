@@ -85,7 +85,7 @@ func expand(ctx context.Context, text string, o *userNodes, i int) (string, erro
 	if replicaPlaceholder.MatchString(text) {
 		master := o.NewClient(i)
 		defer master.Close()
-		if replica, err = findReplica(ctx, master); err != nil {
+		if replica, err = findReplica(ctx, master, o.Target(i).Slot.InCluster()); err != nil {
 			return "", fmt.Errorf("cannot find a replica of node %d: %s", i+1, o.Redact(err.Error()))
 		}
 	}

@@ -168,7 +168,7 @@ func (l *serverLog) fateOf(ctx context.Context, c serverChange) masterFate {
 }
 
 // findReplica returns the address of the replica that has most of a master's data.
-func findReplica(ctx context.Context, master *redis.Client) (addr string, _ error) {
+func findReplica(ctx context.Context, master *redis.Client, inCluster bool) (addr string, _ error) {
 	info, err := master.InfoMap(ctx, "replication").Result()
 	if err != nil {
 		return "", err
@@ -189,6 +189,46 @@ func findReplica(ctx context.Context, master *redis.Client) (addr string, _ erro
 	}
 	if addr == "" {
 		return "", errors.New("its master lists none that is online")
+	}
+	if !inCluster {
+		return addr, nil
+	}
+	nodes, err := master.ClusterNodes(ctx).Result()
+	if err != nil {
+		return "", err
+	}
+	return announcedReplica(nodes, addr)
+}
+
+// announcedReplica returns the address of a replica in its master's reply to CLUSTER NODES. inInfo
+// is the replica's address in INFO, which has the source of its connection, and no ID. So the choice
+// falls on the same address, else on the same port, else on any healthy replica.
+func announcedReplica(nodes, inInfo string) (addr string, _ error) {
+	const endpoint, flags, master, link = 1, 2, 3, 7
+	view, err := cluster.ParseView(nodes)
+	if err != nil {
+		return "", err
+	}
+	_, portInInfo, _ := net.SplitHostPort(inInfo)
+	for line := range strings.Lines(nodes) {
+		f := strings.Fields(line)
+		if len(f) <= link || f[master] != view.Self || f[link] != "connected" || strings.Contains(f[flags], ",fail") {
+			continue
+		}
+		hostPort, _, _ := strings.Cut(f[endpoint], "@")
+		host, port, _ := strings.CutLast(hostPort, ":") // IPv6 has no brackets here
+		if port == "0" {
+			port = portInInfo // some clusters that only speak TLS announce no port
+		}
+		switch candidate := net.JoinHostPort(host, port); {
+		case candidate == inInfo:
+			return candidate, nil
+		case shellSafe.MatchString(candidate) && (addr == "" || port == portInInfo):
+			addr = candidate
+		}
+	}
+	if addr == "" {
+		return "", errors.New("its master's CLUSTER NODES lists none that is healthy")
 	}
 	return addr, nil
 }
