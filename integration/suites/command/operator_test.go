@@ -69,6 +69,21 @@ func TestAStuckLockIsFoundAndTakenAway(t *testing.T) {
 	require.Equal(t, redlock.LossRevoked, lost.Reason)
 }
 
+func TestJSONShowsThatALockIsRevoked(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	value := token.New(time.Now(), "host-7")
+	clitest.SetAll(ns, "lock:k", value, time.Hour)
+	requireShown := func(field string) {
+		for _, command := range []string{"list", "inspect"} {
+			out, _ := look(t, ns, nil, cli.ExitOK, command, "k", "-o", "json")
+			require.Contains(t, out, field, command)
+		}
+	}
+	requireShown(`"revoked":false`)
+	look(t, ns, nil, cli.ExitOK, "release", "k", "--id", token.ID(value), "--yes")
+	requireShown(`"revoked":true`)
+}
+
 func TestTooFewNodesAreNoReasonToCallALockFree(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).Stop()

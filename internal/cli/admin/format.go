@@ -97,7 +97,8 @@ func (r *listRun) printJSON(row row) {
 		Waiting  []string   `json:"waiting"`
 		ID       string     `json:"id"`
 		Permit   int        `json:"permit"`
-	}{Resource: row.Resource, Label: row.holder.Label, Held: row.holder.Held.Seconds(), Permit: row.holder.Permit,
+		Revoked  bool       `json:"revoked"`
+	}{Resource: row.Resource, Label: row.holder.Label, Held: row.holder.Held.Seconds(), Permit: row.holder.Permit, Revoked: row.holder.Revoked,
 		Nodes: row.holder.Nodes, Majority: slices.Contains(row.Holders, row.holder), Waiting: []string{}, ID: row.holder.ID}
 	if !row.holder.Since.IsZero() {
 		since := row.holder.Since.UTC().Truncate(time.Second) // jq reads no fractions

@@ -32,6 +32,7 @@ const jsonHelp = `With -o json, each line is an object with these fields:
             has set the key
   held      the seconds since then
   left      the seconds until it expires without renewal; null for never
+  revoked   whether redlock release has revoked it
   permit    the permit of a semaphore; 0 for other locks
   nodes     how many nodes name this holder
   majority  whether those nodes are a majority
