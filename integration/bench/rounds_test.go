@@ -60,3 +60,17 @@ func quantile(all []time.Duration, share float64) time.Duration {
 	slices.Sort(all)
 	return all[min(len(all)-1, int(share*float64(len(all))))]
 }
+
+// medians runs each variant once a round, and returns the median of each one's results.
+func medians(rounds int, variants ...func() time.Duration) []time.Duration {
+	all, result := make([][]time.Duration, len(variants)), make([]time.Duration, len(variants))
+	for range rounds {
+		for i, run := range variants {
+			all[i] = append(all[i], run())
+		}
+	}
+	for i := range all {
+		result[i] = quantile(all[i], 0.5)
+	}
+	return result
+}

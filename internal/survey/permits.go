@@ -1,7 +1,6 @@
 package survey
 
 import (
-	"iter"
 	"slices"
 	"time"
 
@@ -41,51 +40,8 @@ func (s *Survey) FindPermits(semaphore string, most int) []string {
 	return union(slices.Concat(found...))
 }
 
-// ScanPermits is FindPermits for all semaphores that match a pattern, by their names.
-func (s *Survey) ScanPermits(pattern string) map[string][]string {
-	found := map[string][]string{}
-	for i := range s.Nodes {
-		for resources := range s.Scan(i, permit.Pattern(pattern)) {
-			for _, r := range resources {
-				if semaphore, number := permit.Parse(r); number > 0 {
-					found[semaphore] = append(found[semaphore], r)
-				}
-			}
-		}
-	}
-	for semaphore, resources := range found {
-		found[semaphore] = union(resources)
-	}
-	return found
-}
-
-// Batch is how many permits or semaphores to Look at in one go.
+// Batch is how many permits to Look at in one go. Each repeats its semaphore's waiters.
 const Batch = 128
-
-// Resources returns the given semaphores, and then the other resources that match a pattern and
-// have a key on any node. Each comes once.
-func (s *Survey) Resources(pattern string, semaphores []string) iter.Seq[[]string] {
-	return func(yield func([]string) bool) {
-		sources := []iter.Seq[[]string]{slices.Chunk(semaphores, Batch)}
-		for i := range s.Nodes {
-			sources = append(sources, s.Scan(i, pattern))
-		}
-		seen := map[string]bool{}
-		isKnown := func(name string) bool {
-			_, number := permit.Parse(name)
-			known := seen[name] || number > 0
-			seen[name] = true
-			return known
-		}
-		for _, source := range sources {
-			for names := range source {
-				if names = slices.DeleteFunc(names, isKnown); len(names) > 0 && !yield(names) {
-					return
-				}
-			}
-		}
-	}
-}
 
 func union(names []string) []string {
 	slices.Sort(names)

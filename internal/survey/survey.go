@@ -4,9 +4,7 @@ package survey
 
 import (
 	"context"
-	"iter"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -129,41 +127,6 @@ func (s *Survey) IncludeForbidden() {
 	for i, c := range s.Nodes {
 		if c != nil && c.Forbidden != nil {
 			s.Silent[i] = nil
-		}
-	}
-}
-
-// Scan returns the names of the resources that node i has keys for, in batches. A name may come
-// twice.
-func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
-	return func(yield func([]string) bool) {
-		for cursor := uint64(0); s.Silent[i] == nil; {
-			space := s.Nodes[i].Keys
-			page := redis.NewScanCmd(s.ctx, nil, "scan", cursor, "match", space.Pattern(pattern), "count", 500)
-			if s.Silent[i] = s.Nodes[i].Do(page); s.Silent[i] != nil {
-				return
-			}
-			keys, next, err := page.Result()
-			if err != nil {
-				why := "it cannot be searched for locks: " + err.Error()
-				if strings.HasPrefix(err.Error(), "NOPERM") { // as the user of our documents
-					why += ": grant its user +scan, or inspect a single key"
-				}
-				s.Silent[i] = reason.Text(why)
-				return
-			}
-			var names []string
-			for _, key := range keys {
-				if name, ok := strings.CutPrefix(key, string(space)); ok && space.MayLock(key) {
-					names = append(names, name)
-				}
-			}
-			if len(names) > 0 && !yield(names) {
-				return
-			}
-			if cursor = next; cursor == 0 {
-				return
-			}
 		}
 	}
 }

@@ -61,6 +61,43 @@ func TestAnOperatorSeesWhoHoldsWhatAndWhoWaits(t *testing.T) {
 	require.NoError(t, l.Unlock(bg))
 }
 
+func TestHoldingsFindsEachLockAndPermitOnceAmongManyKeys(t *testing.T) {
+	r := NewRig(t)
+	p := r.Pool()
+	for _, client := range r.Clients() {
+		require.NoError(t, client.Eval(bg, "for i = 1, 3000 do redis.call('SET', 'data:' .. i, '') end return 1", nil).Err())
+	}
+	hold := func(name string, permits int) (all []*redlock.Lock) {
+		for range permits {
+			l, err := p.TryLock(bg, name, redlock.WithPermits(permits))
+			require.NoError(t, err)
+			all = append(all, l)
+		}
+		return all
+	}
+	held := slices.Concat(hold("api:a", 3), hold("api:b", 1), hold("mail", 2))
+	for _, l := range held {
+		if l.Permits() == 3 && l.Permit() == 0 { // that semaphore then has no key under its own name
+			require.NoError(t, l.Unlock(bg))
+		} else {
+			defer l.Unlock(bg)
+		}
+	}
+	for pattern, want := range map[string]map[string]int{
+		"*":      {"api:a": 2, "api:b": 1, "mail": 2},
+		"**":     {"api:a": 2, "api:b": 1, "mail": 2},
+		"api:*":  {"api:a": 2, "api:b": 1},
+		"*:mail": {}, // though the key of a permit ends so
+	} {
+		holders := map[string]int{}
+		for h, err := range p.Holdings(bg, pattern) {
+			require.NoError(t, err)
+			holders[h.Resource] += len(h.Holders)
+		}
+		require.Equal(t, want, holders, pattern)
+	}
+}
+
 func TestARevokedLockIsLostAtItsNextRenewalAndNobodyHasItBefore(t *testing.T) {
 	r := NewRig(t)
 	a, b := r.Pool(redlock.WithTTL(4*time.Second)), r.Pool(redlock.WithTTL(4*time.Second))
