@@ -25,9 +25,10 @@ const (
 // line is the calls of a process that wait for any permit of a semaphore. It has one name, under
 // which it stands in the queues of all permits.
 //
-// Nobody starves: a place in a queue has the arrival time of a call, and is good for one lock. So
-// only calls that came earlier, or the places that these have left behind, can pass a call. Nobody
-// waits for what is free: an offer for which no call is left is passed on at once.
+// Nobody starves: a place in a queue has the arrival time of a call, plus at most widestSpread, and
+// is good for one lock. So only calls that came before that time, or the places that these have
+// left behind, can pass a call. Nobody waits for what is free: an offer for which no call is left
+// is passed on at once.
 //
 // The semaphore's mu guards it, and must be held for its unexported methods.
 type line struct {
@@ -251,9 +252,13 @@ func (l *line) joinAs(c *Call, queues []*queue) {
 	if len(queues) == 0 {
 		return
 	}
-	place := l.placeOf(c)
+	spread := l.sem.spread
+	if c.Fair {
+		spread = 0
+	}
+	places := placesInLanes(l.placeOf(c), spread)
 	for _, q := range queues {
-		q.place, q.used = place, true
+		q.place, q.used = places[q.permit%lanes], true
 	}
 	for node := range l.ls.N {
 		if l.ls.Subscribed(node) { // another would drop us with its first offer

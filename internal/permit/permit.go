@@ -73,7 +73,8 @@ type Semaphore struct {
 	// scanGap is the time that a line leaves between scans, so that these take only a part of a
 	// busy node's time.
 	scanGap time.Duration
-	line    *line // nil while no call waits
+	spread  time.Duration // see spreadAfter
+	line    *line         // nil while no call waits
 }
 
 // Open returns a semaphore for one call, which must Close it.

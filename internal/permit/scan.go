@@ -19,6 +19,7 @@ type view struct {
 	full    bool
 	quorate bool          // a quorum has answered
 	freeIn  time.Duration // until the first permit has expired on a quorum
+	offers  int           // permits that the last node to answer has offered to waiters
 }
 
 // newView judges answers, which say for each permit how long its key lasts. An acquire needs k of n
@@ -102,6 +103,7 @@ func (s *Semaphore) runScans() {
 		s.mu.Lock()
 		sc.view, s.freeAt = v, now.Add(v.freeIn)
 		s.scanGap = min((now.Sub(began))*time.Duration(s.permits)/permitsPerGuess, scanEvery)
+		s.spread = spreadAfter(now.Sub(began), v.offers)
 		if s.line != nil { // calls that wait come before those that search
 			s.line.scanned(&sc.view)
 		}
@@ -128,6 +130,7 @@ func (s *Semaphore) askNodes() view {
 				s.rejoinWherePassed(a)
 				answers = append(answers, s.takenFor(a))
 				v = newView(answers, s.permits, ls.K, ls.N)
+				v.offers = len(a.Offers)
 			}
 		case <-late:
 			return v
