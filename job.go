@@ -43,6 +43,9 @@ func (p *Pool) lockJob(ctx context.Context, c *lockCall, mode callMode) (l *Lock
 		return p.waitLock(ctx, c)
 	}
 	for {
+		if queues && c.Fair {
+			p.offerToWaiters(c.Keys())
+		}
 		if mode == nonBlocking || queues || c.wait.isOver(0) {
 			l, err = p.tryLock(ctx, ctx, c)
 		} else {

@@ -135,11 +135,7 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
 		if s.Fair {
-			// If the key has expired, the nodes have not yet reserved it for their first waiter.
-			// Have them do so now, or this call would jump the queue.
-			for node := range s.pool.nodes.All {
-				s.pool.nodes.PassOn(node, s.Keys(), protocol.Action{})
-			}
+			s.pool.offerToWaiters(s.Keys())
 		}
 		a, err = s.pool.try(ctx, &s.lockCall)
 		failed, ok := err.(*QuorumError)
@@ -157,6 +153,14 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 		}
 	}
 	return a, err
+}
+
+// offerToWaiters comes before the attempt of a fair call that is in no queue. If a key has expired,
+// the nodes have not yet reserved it for their first waiter, and the call would jump the queue.
+func (p *Pool) offerToWaiters(keys []string) {
+	for node := range p.nodes.All {
+		p.nodes.PassOn(node, keys, protocol.Action{})
+	}
 }
 
 // abandoned returns the permits that may look taken only because this pool's releases are still

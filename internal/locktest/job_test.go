@@ -115,6 +115,17 @@ func TestAJobWithAShortMaxWaitGetsALockThatIsReleasedInTime(t *testing.T) {
 	})
 }
 
+func TestAFairJobWithAShortMaxWaitLeavesAnExpiredKeyToAWaiter(t *testing.T) {
+	forEachHold(t, "a plain waiter", func(t *testing.T, ps Peers, hold func(time.Duration) LockOption) {
+		waiter, late := warmPool(t, ps), warmPool(t, ps)
+		occupyPermits(ps, 0, 1, time.Hour)
+		got := awaitPermit(t, waiter, 1, WithFair())
+		ps.del("lock:a")
+		require.ErrorIs(t, late.Do(bg, "a", nothing, hold(period), WithFair(), WithMaxWait(time.Second)), ErrHeld)
+		requireServed(t, got, 1)
+	})
+}
+
 // runPeriods has three hosts start a job in each period, up to jitter late, and checks that one of
 // them runs it.
 func runPeriods(t *testing.T, periods int, length, jitter time.Duration, call func(host int) error) {
