@@ -47,6 +47,9 @@ type dialect interface {
 	olderThan(seconds int64) string
 	deleteWhere(table, condition string) string
 	literal(d digest) string
+	// after is the condition for the rows behind a key, for a query. A driver that keeps prepared
+	// queries must get the same text for all keys.
+	after(d digest) (condition string, args []any)
 
 	lacksTable(err error) bool
 	lacksColumn(err error) bool

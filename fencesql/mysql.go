@@ -147,6 +147,8 @@ func (mysql) deleteWhere(table, condition string) string {
 
 func (mysql) literal(d digest) string { return hexLiteral(d) }
 
+func (mysql) after(d digest) (string, []any) { return "resource > " + hexLiteral(d), nil }
+
 func (mysql) lacksTable(err error) bool  { return isMySQLError(err, mysqlNoSuchTable) }
 func (mysql) lacksColumn(err error) bool { return isMySQLError(err, mysqlNoSuchColumn) }
 

@@ -125,6 +125,10 @@ func (postgres) deleteWhere(table, condition string) string {
 
 func (postgres) literal(d digest) string { return fmt.Sprintf("decode('%x', 'hex')", d) }
 
+func (postgres) after(d digest) (string, []any) {
+	return "resource > decode($1, 'hex')", []any{hex.EncodeToString(d[:])}
+}
+
 func (postgres) lacksTable(err error) bool      { return sqlState(err) == postgresNoSuchTable }
 func (postgres) lacksColumn(err error) bool     { return sqlState(err) == postgresNoSuchColumn }
 func (postgres) lacksPermission(err error) bool { return sqlState(err) == postgresNoPermission }

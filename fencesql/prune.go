@@ -27,8 +27,8 @@ func (s *Store) Prune(ctx context.Context, age time.Duration) (deleted int64, er
 		return 0, fmt.Errorf("fencesql: Prune(%v): give at least an hour, and more than any TTL, lease or transaction lasts", age)
 	}
 	old := s.dialect.olderThan(int64(age / time.Second))
-	for condition := old; ; {
-		keys, err := s.nextBatch(ctx, condition)
+	for condition, args := old, []any(nil); ; {
+		keys, err := s.nextBatch(ctx, condition, args)
 		if err == nil && len(keys) > 0 {
 			var n int64
 			n, err = s.deleteBatch(ctx, keys, old)
@@ -40,13 +40,14 @@ func (s *Store) Prune(ctx context.Context, age time.Duration) (deleted int64, er
 		if len(keys) < pruneBatch {
 			return deleted, nil
 		}
-		condition = old + " AND resource > " + keys[len(keys)-1]
+		condition, args = s.dialect.after(keys[len(keys)-1])
+		condition += " AND " + old
 	}
 }
 
-// nextBatch returns the first keys that meet a condition, as literals.
-func (s *Store) nextBatch(ctx context.Context, condition string) (keys []string, err error) {
-	rows, err := s.db.QueryContext(ctx, fmt.Sprintf("SELECT resource FROM %s WHERE %s ORDER BY resource LIMIT %d", s.table, condition, pruneBatch))
+// nextBatch returns the first keys that meet a condition.
+func (s *Store) nextBatch(ctx context.Context, condition string, args []any) (keys []digest, err error) {
+	rows, err := s.db.QueryContext(ctx, fmt.Sprintf("SELECT resource FROM %s WHERE %s ORDER BY resource LIMIT %d", s.table, condition, pruneBatch), args...)
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +60,18 @@ func (s *Store) nextBatch(ctx context.Context, condition string) (keys []string,
 		if len(key) != len(digest{}) {
 			return nil, fmt.Errorf("table %s has a row that is not ours; choose another table with WithTable", s.table)
 		}
-		keys = append(keys, s.dialect.literal(digest(key)))
+		keys = append(keys, digest(key))
 	}
 	return keys, rows.Err()
 }
 
 // deleteBatch checks the age again: a row may have been claimed since it was read.
-func (s *Store) deleteBatch(ctx context.Context, keys []string, old string) (int64, error) {
-	result, err := s.db.ExecContext(ctx, s.dialect.deleteWhere(s.table, "resource IN ("+strings.Join(keys, ", ")+") AND "+old))
+func (s *Store) deleteBatch(ctx context.Context, keys []digest, old string) (int64, error) {
+	list := make([]string, len(keys))
+	for i, key := range keys {
+		list[i] = s.dialect.literal(key)
+	}
+	result, err := s.db.ExecContext(ctx, s.dialect.deleteWhere(s.table, "resource IN ("+strings.Join(list, ", ")+") AND "+old))
 	if err != nil {
 		return 0, err
 	}

@@ -57,6 +57,8 @@ func (sqlite) deleteWhere(table, condition string) string {
 
 func (sqlite) literal(d digest) string { return hexLiteral(d) }
 
+func (sqlite) after(d digest) (string, []any) { return "resource > " + hexLiteral(d), nil }
+
 func (sqlite) lacksTable(err error) bool  { return strings.Contains(err.Error(), "no such table") }
 func (sqlite) lacksColumn(err error) bool { return strings.Contains(err.Error(), "no such column") }
 

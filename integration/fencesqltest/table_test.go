@@ -117,6 +117,18 @@ func TestPruneDeletesOnlyRowsThatWereNotClaimed(t *testing.T) {
 	})
 }
 
+func TestPruneLeavesAFixedNumberOfPreparedStatements(t *testing.T) {
+	onEach(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		s.db.SetMaxIdleConns(1) // so the count is that of Prune's connection
+		const prepared = "SELECT count(*) FROM pg_prepared_statements"
+		s.exec("INSERT INTO redlock_fence SELECT decode(md5(n::text), 'hex'), 1, '', now() FROM generate_series(1, 5000) AS n")
+		s.age()
+		before := s.number(prepared)
+		require.EqualValues(t, 5000, s.prune(time.Hour))
+		require.Equal(t, before+2, s.number(prepared))
+	})
+}
+
 func TestPruneSparesARowThatIsClaimedMeanwhile(t *testing.T) {
 	on(t, dialects, func(t *testing.T, s *site) {
 		require.NoError(t, s.store.Tx(s.own(resource), nothing))
