@@ -15,6 +15,7 @@ func adoptOrphans() {}
 
 func findProcess(int) process               { return process{} }
 func (*job) members() []member              { return nil }
+func (*job) noteSessions()                  {}
 func (process) name() string                { return "" }
 func (process) isStopped() bool             { return false }
 func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }

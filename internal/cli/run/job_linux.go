@@ -23,7 +23,14 @@ func findProcess(pid int) process {
 // members returns root's descendants in our session and in the job's others, which it notes. Of
 // the zombies it returns only root's own children: a parent that has left the job may never collect
 // its own.
-func (j *job) members() (found []member) {
+func (j *job) members() []member { return j.search(true) }
+
+// noteSessions notes what members would, at a lower cost.
+func (j *job) noteSessions() { j.search(false) }
+
+// search is members. Unless everyone is wanted, it skips the processes in our session that have
+// opened no other: reading their state is most of the cost.
+func (j *job) search(everyone bool) (found []member) {
 	if !j.root.isSearchable() {
 		return nil
 	}
@@ -43,6 +50,9 @@ func (j *job) members() (found []member) {
 	for i := 0; i < len(sessions); i++ { // the list grows
 		s := sessions[i]
 		for _, pid := range all[s.ID] {
+			if !everyone && s.ID == ours && !slices.ContainsFunc(leaders, func(leader procStat) bool { return leader.parent == pid }) {
+				continue
+			}
 			stat, ok := readStat(pid)
 			if !ok || stat.session != s.ID || stat.zombie && stat.parent != j.root.pid || !j.root.isAncestorOf(stat) {
 				continue

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // candidates returns PIDs among which are p's descendants. A job is searched every second, so the
@@ -53,15 +55,42 @@ func descendants(root int, childrenOf func(pid int) []int) (found []int) {
 
 // readChildren returns the children of all threads.
 func readChildren(pid int) (children []int) {
-	for _, thread := range numberedEntries(fmt.Sprintf("/proc/%d/task", pid)) {
-		text, _ := os.ReadFile(childrenFile(pid, thread))
-		for field := range strings.FieldsSeq(string(text)) {
+	for _, thread := range threadsOf(pid) {
+		for field := range strings.FieldsSeq(readProc(childrenFile(pid, thread))) {
 			if child, err := strconv.Atoi(field); err == nil {
 				children = append(children, child)
 			}
 		}
 	}
 	return children
+}
+
+// threadsOf lists a directory only for a process with several threads. That directory has two
+// links, and another for each thread.
+func threadsOf(pid int) []int {
+	dir, info := fmt.Sprintf("/proc/%d/task", pid), unix.Stat_t{}
+	if unix.Stat(dir, &info) == nil && info.Nlink == 3 {
+		return []int{pid}
+	}
+	return numberedEntries(dir)
+}
+
+// readProc returns as much of a file as it can read. os.ReadFile would need twice the system calls.
+func readProc(path string) string {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var text strings.Builder
+	var page [4096]byte
+	for {
+		n, _ := unix.Read(fd, page[:])
+		if n <= 0 {
+			return text.String()
+		}
+		text.Write(page[:n])
+	}
 }
 
 func childrenFile(pid, thread int) string {

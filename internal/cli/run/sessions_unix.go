@@ -166,7 +166,7 @@ func (ch *child) followSessions(done <-chan struct{}) {
 	for {
 		select {
 		case now := <-tick.C:
-			ch.job.members()
+			ch.job.noteSessions()
 			ch.job.sessions.forgetBefore(previous)
 			ch.shareSessions()
 			previous = now
