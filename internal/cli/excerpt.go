@@ -1,9 +1,10 @@
 package cli
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // An argument in the wrong place may be a URL with a password, or the content of a file instead of
@@ -34,13 +35,13 @@ func Excerpt(input string) string {
 }
 
 // flagName matches what precedes a flag's value in the same argument.
-var flagName = regexp.MustCompile(`^(--[\w-]+=|-\w=?)`)
+var flagName = lazy.Regexp(`^(--[\w-]+=|-\w=?)`)
 
 // withExcerpts replaces the arguments in a message, also in one of cobra's, by their excerpts.
 func withExcerpts(text string, args []string) string {
 	escaped := func(s string) string { q := strconv.Quote(s); return q[1 : len(q)-1] }
 	for _, arg := range args {
-		arg = flagName.ReplaceAllString(arg, "")
+		arg = flagName().ReplaceAllString(arg, "")
 		if short := Excerpt(arg); short != arg {
 			text = strings.NewReplacer(arg, short, escaped(arg), escaped(short)).Replace(text)
 		}

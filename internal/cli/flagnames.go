@@ -1,9 +1,9 @@
 package cli
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -27,14 +27,14 @@ var flagOf = map[string]string{
 }
 
 // option matches a quoted text, an aside for Go programs, or an option with its argument.
-var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|( ` + reason.AsideForGo + `)|\b(With[A-Z]\w+)(?:\(([^()]*)\))?`)
+var option = lazy.Regexp(`"(?:[^"\\]|\\.)*"|( ` + reason.AsideForGo + `)|\b(With[A-Z]\w+)(?:\(([^()]*)\))?`)
 
 // NameFlags adapts a message of the library for the command's user. It goes by syntax, not by
 // wording: WithRestartGuard(0) becomes --guard 0, and an aside for Go programs is left out. Keys and
 // labels are in quotes, and stay as they are.
 func NameFlags(text string) string {
-	return option.ReplaceAllStringFunc(text, func(found string) string {
-		parts := option.FindStringSubmatch(found)
+	return option().ReplaceAllStringFunc(text, func(found string) string {
+		parts := option().FindStringSubmatch(found)
 		aside, name, argument := parts[1], parts[2], parts[3]
 		switch flag, known := flagOf[name]; {
 		case aside != "":

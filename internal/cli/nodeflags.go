@@ -3,9 +3,9 @@ package cli
 import (
 	"cmp"
 	"os"
-	"regexp"
 	"strings"
 
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/nodelist"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/spf13/pflag"
@@ -119,12 +119,14 @@ func (s *NodeFlags) passwordHint() string {
 
 var (
 	// socketPath matches the URL of a socket without a login, up to its query.
-	socketPath = regexp.MustCompile(`unix:(///|/\w)[^\s,;:?]*`)
+	socketPath = lazy.Regexp(`unix:(///|/\w)[^\s,;:?]*`)
 	// login matches an @ in a URL or an address, or a parameter with a password.
-	login = regexp.MustCompile(`(?is):.*@|@.*:\d|(password|auth)(\[\w*\])?=`)
+	login = lazy.Regexp(`(?is):.*@|@.*:\d|(password|auth)(\[\w*\])?=`)
 )
 
 // hasPassword returns whether a list of nodes may have a password. Any login counts, because many
 // clients take a lone word before the @ for the password. A password may have unencoded commas and
 // slashes, so parsing the URLs could miss it.
-func hasPassword(list string) bool { return login.MatchString(socketPath.ReplaceAllString(list, "")) }
+func hasPassword(list string) bool {
+	return login().MatchString(socketPath().ReplaceAllString(list, ""))
+}

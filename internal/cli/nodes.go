@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/hook"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/target"
@@ -128,12 +129,12 @@ func (n *Nodes) Close() {
 }
 
 // Redact replaces the nodes' passwords in a text: as they are, and as their URLs spell them.
-func (n *Nodes) Redact(text string) string { return n.redact(text, passwordInURL) }
+func (n *Nodes) Redact(text string) string { return n.redact(text, passwordInURL()) }
 
 // RedactOutput is Redact for what a user's command has printed, which may be the URLs. It also hides
 // a lone word before the @, which many clients take for the password. We never send or show that
 // word, so our own messages keep any that equals it.
-func (n *Nodes) RedactOutput(text string) string { return n.redact(text, secretInURL) }
+func (n *Nodes) RedactOutput(text string) string { return n.redact(text, secretInURL()) }
 
 func (n *Nodes) redact(text string, secret *regexp.Regexp) string {
 	var secrets []string
@@ -149,6 +150,6 @@ func (n *Nodes) redact(text string, secret *regexp.Regexp) string {
 }
 
 var (
-	passwordInURL = regexp.MustCompile(`//[^:/?]*:([^/?]*)@|[?&]password=([^&]*)`)
-	secretInURL   = regexp.MustCompile(`//(?:[^:/?]*:)?([^/?]*)@|[?&]password=([^&]*)`)
+	passwordInURL = lazy.Regexp(`//[^:/?]*:([^/?]*)@|[?&]password=([^&]*)`)
+	secretInURL   = lazy.Regexp(`//(?:[^:/?]*:)?([^/?]*)@|[?&]password=([^&]*)`)
 )

@@ -51,6 +51,7 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 		code = fmt.Sprintf(loader, locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + code
 	}
 	var script strings.Builder
+	script.Grow(len(code))
 	for line := range strings.Lines(code) {
 		for rest := strings.TrimLeft(line, " "); rest != ""; {
 			var word string
@@ -92,7 +93,6 @@ func isInOperators(r rune) bool {
 
 var (
 	inlinedCall = regexp.MustCompile(`^\w+(, \w+)* = [^()\n]+$`) // the targets and the arguments
-	longBracket = regexp.MustCompile(`\[=*\[`)
 	ownName     = regexp.MustCompile(`\b_\w`)
 )
 
@@ -140,7 +140,7 @@ func inline(code, name, definition string) string {
 
 // compact removes comments, indentation and empty lines.
 func compact(code string) string {
-	must(!longBracket.MatchString(code), "long strings and block comments are not supported", code)
+	must(!strings.Contains(code, "[[") && !strings.Contains(code, "[="), "long strings and block comments are not supported", code)
 	var lines []string
 	for line := range strings.Lines(code) {
 		line, _, _ = strings.Cut(line, "--")

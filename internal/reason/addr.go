@@ -1,20 +1,21 @@
 package reason
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // urlWithPassword matches the usual ways to write a server with its password.
-var urlWithPassword = regexp.MustCompile(`://[^/]*:[^/]*@|^(redis|valkey)s?://.*@|^:.*@|password=`)
+var urlWithPassword = lazy.Regexp(`://[^/]*:[^/]*@|^(redis|valkey)s?://.*@|^:.*@|password=`)
 
 // MayHavePassword returns whether a client's address has a login, a query or a setting, as a URL or
 // a connection string does. To a user's dialer an address may mean anything, so there only the
 // usual spellings of a password count.
 func MayHavePassword(addr string, hasUsersDialer bool) bool {
 	if hasUsersDialer {
-		return urlWithPassword.MatchString(addr)
+		return urlWithPassword().MatchString(addr)
 	}
 	return strings.ContainsAny(addr, "@?=")
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // Text is a reason. As an error it matches nothing but itself.
@@ -58,12 +58,12 @@ func Timeout(d time.Duration) error { return Text("no answer within " + d.String
 type Server string
 
 // position is how Redis 6 begins an error of a script: with the line that failed, once or twice.
-var position = regexp.MustCompile(`^(ERR Error running script \(call to \w+\): )?(@user_script: ?\d+: )+-?`)
+var position = lazy.Regexp(`^(ERR Error running script \(call to \w+\): )?(@user_script: ?\d+: )+-?`)
 
 // ServerText is an error that a server has replied, without the position in a script that Redis 6
 // puts before it.
 func ServerText(text string) Server {
-	return Server(strings.TrimSpace(position.ReplaceAllString(text, "")))
+	return Server(strings.TrimSpace(position().ReplaceAllString(text, "")))
 }
 
 // Error is the server's text.

@@ -2,10 +2,10 @@ package reason
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // Explained is a reason with a short text for the error of a call, and a longer one for an operator
@@ -62,11 +62,11 @@ func Explain(why error) error {
 
 // deniedInScript matches an ACL's refusal within a script. Redis up to 7.0 says the former, later
 // ones and Valkey the latter.
-var deniedInScript = regexp.MustCompile(`The user executing the script can't|ACL failure in script`)
+var deniedInScript = lazy.Regexp(`The user executing the script can't|ACL failure in script`)
 
 // IsDenied returns whether an ACL has refused a command, a key or a channel.
 func IsDenied(err error) bool {
-	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || isReply(err) && deniedInScript.MatchString(err.Error()))
+	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || isReply(err) && deniedInScript().MatchString(err.Error()))
 }
 
 // DeniesAccess returns whether an ACL has refused a key or a channel. A server looks at those only
@@ -75,12 +75,12 @@ func DeniesAccess(err error) bool {
 	return IsDenied(err) && (strings.Contains(err.Error(), "to access") || strings.Contains(err.Error(), "can't access"))
 }
 
-var deniedCommand = regexp.MustCompile(`to run the '([\w|]{1,20})' command`)
+var deniedCommand = lazy.Regexp(`to run the '([\w|]{1,20})' command`)
 
 // DeniedCommand returns the command that an ACL has refused, as its rules spell it; "" if the error
 // names none.
 func DeniedCommand(err error) string {
-	if found := deniedCommand.FindStringSubmatch(err.Error()); found != nil {
+	if found := deniedCommand().FindStringSubmatch(err.Error()); found != nil {
 		return found[1]
 	}
 	return ""

@@ -1,9 +1,10 @@
 package reason
 
 import (
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // Wait is the reason of a node that only needs time to get its vote.
@@ -37,11 +38,11 @@ func Alike(a, b error) bool {
 }
 
 // dialed is how package net begins the error of a connection.
-var dialed = regexp.MustCompile(`^dial tcp \S+(:\d+): (connect: )?`)
+var dialed = lazy.Regexp(`^dial tcp \S+(:\d+): (connect: )?`)
 
 // Brief returns a node's reason without the address, if the node's name is that already.
 func Brief(why error, node string) error {
-	if m := dialed.FindStringSubmatch(why.Error()); m != nil && strings.HasSuffix(node, m[1]) {
+	if m := dialed().FindStringSubmatch(why.Error()); m != nil && strings.HasSuffix(node, m[1]) {
 		return Text(why.Error()[len(m[0]):])
 	}
 	return why

@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
+
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // NotCanceled is the error of work that the loss of a lock has ended. It matches all that Err does
@@ -31,12 +32,12 @@ func (e Settled) Error() string { return e.Err.Error() }
 func (e Settled) Unwrap() error { return e.Err }
 
 // interruptionText matches what is left of a cancellation or a timeout after %v or gRPC.
-var interruptionText = regexp.MustCompile(`context (canceled|deadline exceeded)|i/o timeout|code = (Canceled|DeadlineExceeded)`)
+var interruptionText = lazy.Regexp(`context (canceled|deadline exceeded)|i/o timeout|code = (Canceled|DeadlineExceeded)`)
 
 // IsInterruption reports whether err is a cancellation or a timeout. Its text counts, too, because
 // a missed interruption can lose an update.
 func IsInterruption(err error) bool {
 	var timeout interface{ Timeout() bool }
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
-		errors.As(err, &timeout) && timeout.Timeout() || interruptionText.MatchString(fmt.Sprint(err))
+		errors.As(err, &timeout) && timeout.Timeout() || interruptionText().MatchString(fmt.Sprint(err))
 }

@@ -20,6 +20,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redlock/redlock/redlocktest"
@@ -90,7 +91,7 @@ var css string
 //go:embed page.html
 var pageText string
 
-var pageTemplate = template.Must(template.New("page").Parse(pageText))
+var pageTemplate = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageText)) })
 
 // page is the data of the template.
 type page struct {
@@ -151,7 +152,7 @@ func (in Page) Write(w io.Writer) error {
 		}
 		p.add(sec)
 	}
-	return pageTemplate.Execute(w, p)
+	return pageTemplate().Execute(w, p)
 }
 
 // add adds a section, and counts it for the top of the page.

@@ -2,12 +2,12 @@ package target
 
 import (
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -39,7 +39,7 @@ const (
 	errTwoDBs   = reason.Text("its URL names two databases, and clients differ on which counts: leave one out")
 )
 
-var schemes = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
+var schemes = lazy.Regexp(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
 
 // ParseURL reads one node, with or without blanks around it:
 //
@@ -56,7 +56,7 @@ func ParseURL(text string) (URL, error) {
 	// 1. Make it a URL.
 	text = strings.TrimSpace(text)
 	name, _, _ := strings.Cut(strings.ToLower(WithScheme(text)), ":")
-	scheme := schemes.FindStringSubmatch(name)
+	scheme := schemes().FindStringSubmatch(name)
 	if name != "unix" && scheme == nil {
 		return URL{}, cureForScheme(name)
 	}
@@ -75,7 +75,7 @@ func ParseURL(text string) (URL, error) {
 		return URL{}, errFragment
 	case badQuery != nil:
 		return URL{}, errQuery
-	case slices.ContainsFunc([]string{u.User.Username(), u.Path, u.Query().Get("master_name")}, parameter.MatchString):
+	case slices.ContainsFunc([]string{u.User.Username(), u.Path, u.Query().Get("master_name")}, parameter().MatchString):
 		return URL{}, errSetting // messages show the last two
 	}
 	if err := checkParameters(u, overTLS); err != nil {

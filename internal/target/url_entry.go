@@ -3,11 +3,11 @@ package target
 import (
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -39,23 +39,23 @@ const (
 )
 
 var (
-	hasScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:[/?]`)
+	hasScheme = lazy.Regexp(`^[A-Za-z][A-Za-z0-9+.-]*:[/?]`)
 	// hasPort matches host:port, with the login, the database and the query that a URL may have.
-	hasPort = regexp.MustCompile(`^([\w.%-]*(:[^/?,;]*)?@)?[^/?@]*:\d+([/?].*)?$`)
+	hasPort = lazy.Regexp(`^([\w.%-]*(:[^/?,;]*)?@)?[^/?@]*:\d+([/?].*)?$`)
 	// encodedLogin matches the beginning of a URL whose login is encoded as net/url does it, which
 	// leaves commas and semicolons as they are.
-	encodedLogin = regexp.MustCompile(`^[\w+]+://[^/?:@]*:[^/?:@\s]*@([^@]*$|[^/?@]*[/?])`)
+	encodedLogin = lazy.Regexp(`^[\w+]+://[^/?:@]*:[^/?:@\s]*@([^@]*$|[^/?@]*[/?])`)
 	// parameter matches within a name that has swallowed one.
-	parameter = regexp.MustCompile(`[?&]\w+=`)
+	parameter = lazy.Regexp(`[?&]\w+=`)
 	// hostName is wider than DNS allows, for the sake of containers' names and hosts files.
-	hostName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.-]*$`)
+	hostName = lazy.Regexp(`^[\pL\pN_][\pL\pN_.-]*$`)
 )
 
 // HasScheme returns whether an entry is a URL, and not host:port.
-func HasScheme(entry string) bool { return hasScheme.MatchString(entry) }
+func HasScheme(entry string) bool { return hasScheme().MatchString(entry) }
 
 // IsEntry returns whether text is a URL or has a port. ParseURL may still refuse it.
-func IsEntry(text string) bool { return HasScheme(text) || hasPort.MatchString(text) }
+func IsEntry(text string) bool { return HasScheme(text) || hasPort().MatchString(text) }
 
 // WithScheme puts redis:// before an entry that has no scheme.
 func WithScheme(entry string) string {
@@ -68,7 +68,7 @@ func WithScheme(entry string) string {
 // checkEntry returns an error unless text has the form of one node.
 func checkEntry(text string) error {
 	separates := func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }
-	isList := strings.ContainsFunc(encodedLogin.ReplaceAllString(text, "$1"), separates)
+	isList := strings.ContainsFunc(encodedLogin().ReplaceAllString(text, "$1"), separates)
 	switch {
 	case text == "":
 		return errEmpty
@@ -93,7 +93,7 @@ func checkHost(u *url.URL) error {
 	switch isIPv6 := notIP == nil && strings.HasPrefix(u.Host, "["); {
 	case host == "":
 		return errNoHost
-	case len(host) > longestName, !isIPv6 && !hostName.MatchString(host):
+	case len(host) > longestName, !isIPv6 && !hostName().MatchString(host):
 		return errHost
 	case u.Port() != "" && (notPort != nil || port == 0):
 		return errPort

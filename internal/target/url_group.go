@@ -4,21 +4,21 @@ import (
 	"crypto/tls"
 	"net"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // The URLs of this file name a group of servers: a cluster, or the Sentinels of a master.
 
-var groupURL = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
+var groupURL = lazy.Regexp(`(?i)^\w+\+(cluster|sentinel)://`)
 
 // IsGroup returns whether an entry has the scheme of a cluster or of Sentinels.
-func IsGroup(entry string) bool { return groupURL.MatchString(entry) }
+func IsGroup(entry string) bool { return groupURL().MatchString(entry) }
 
 func parseCluster(u *url.URL) (_ URL, err error) {
 	if err := checkGroup(u); err != nil {

@@ -3,10 +3,10 @@ package target
 import (
 	"cmp"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -35,20 +35,20 @@ var tuning = []string{
 
 var (
 	// A value with one of the excluded characters may be the rest of a password or of a list.
-	onlyTunes = regexp.MustCompile(`(?i)^((` + strings.Join(tuning, "|") + `)=[^\s,;?@]*|(redis_)?cluster=(0|false))$`)
+	onlyTunes = lazy.Regexp(`(?i)^((` + strings.Join(tuning, "|") + `)=[^\s,;?@]*|(redis_)?cluster=(0|false))$`)
 
 	// asksForTLS matches the parameters that ask for no more than rediss:// does.
-	asksForTLS = regexp.MustCompile(`(?i)^(ssl_cert_reqs=(CERT_)?required|verifyPeer=FULL|` +
+	asksForTLS = lazy.Regexp(`(?i)^(ssl_cert_reqs=(CERT_)?required|verifyPeer=FULL|` +
 		`scheme=(tls|rediss)|(ssl|tls|ssl_check_hostname|ssl\[verify_peer(_name)?\])=(1|true|yes|on))$`)
 
 	// aboutTLS matches the name of any setting of TLS.
-	aboutTLS = regexp.MustCompile(`(?i)ssl|tls|cert|verify`)
+	aboutTLS = lazy.Regexp(`(?i)ssl|tls|cert|verify`)
 )
 
 // dropNeedless removes the parameters that make no difference to a pool.
 func dropNeedless(u *url.URL, overTLS bool) {
 	dropParameters(u, func(name, value string) bool {
-		return onlyTunes.MatchString(name+"="+value) || overTLS && asksForTLS.MatchString(name+"="+value)
+		return onlyTunes().MatchString(name+"="+value) || overTLS && asksForTLS().MatchString(name+"="+value)
 	})
 }
 
@@ -155,7 +155,7 @@ func blameParameter(u url.URL, accepts func(string) bool) error {
 	if err := cureFor(refused, u.Scheme == "rediss"); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(refused, aboutTLS.MatchString) {
+	if slices.ContainsFunc(refused, aboutTLS().MatchString) {
 		return reason.Text("its URL has an unknown setting of TLS. To turn TLS on, begin the URL with rediss://. If it is a check, " + checkElsewhere)
 	}
 	return reason.Format("query parameter %d of its URL is unknown or has a wrong value: leave it out, and write rediss:// if it asks for TLS; "+

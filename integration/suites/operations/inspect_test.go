@@ -65,7 +65,9 @@ func TestHoldingsFindsEachLockAndPermitOnceAmongManyKeys(t *testing.T) {
 	r := NewRig(t)
 	p := r.Pool()
 	for _, client := range r.Clients() {
-		require.NoError(t, client.Eval(bg, "for i = 1, 3000 do redis.call('SET', 'data:' .. i, '') end return 1", nil).Err())
+		const eachKey = "for i = 1, 3000 do redis.call(ARGV[1], 'data:' .. i, unpack(ARGV, 2)) end return 1"
+		require.NoError(t, client.Eval(bg, eachKey, nil, "SET", "").Err())
+		defer client.Eval(bg, eachKey, nil, "DEL")
 	}
 	hold := func(name string, permits int) (all []*redlock.Lock) {
 		for range permits {
