@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -48,7 +49,7 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 		}
 	}
 	if lazy != nil {
-		code = fmt.Sprintf(loader, locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + code
+		code = fmt.Sprintf(loader, locals, strings.Repeat("nil,", len(lazy)), strings.Join(search(lazy, 1), "")) + code
 	}
 	var script strings.Builder
 	script.Grow(len(code))
@@ -56,8 +57,10 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 		for rest := strings.TrimLeft(line, " "); rest != ""; {
 			var word string
 			word, rest = cutWord(rest)
-			word = cmp.Or(names[word], word)
-			must(!functions[strings.TrimSuffix(word, "(")], "a function's name is only for calls, and for one if it is inlined", line)
+			if isInNames(rune(word[0])) {
+				word = cmp.Or(names[word], word)
+				must(!functions[strings.TrimSuffix(word, "(")], "a function's name is only for calls, and for one if it is inlined", line)
+			}
 			script.WriteString(word)
 		}
 	}
@@ -91,10 +94,17 @@ func isInOperators(r rune) bool {
 	return r == ',' || r == '=' || r == '~' || r == '<' || r == '>' || r == '+'
 }
 
-var (
-	inlinedCall = regexp.MustCompile(`^\w+(, \w+)* = [^()\n]+$`) // the targets and the arguments
-	ownName     = regexp.MustCompile(`\b_\w`)
-)
+var inlinedCall = regexp.MustCompile(`^\w+(, \w+)* = [^()\n]+$`) // the targets and the arguments
+
+// hasOwnName returns whether a name in a line begins with an underscore, and goes on.
+func hasOwnName(line string) bool {
+	for i := range len(line) - 1 {
+		if line[i] == '_' && isInNames(rune(line[i+1])) && (i == 0 || !isInNames(rune(line[i-1]))) {
+			return true
+		}
+	}
+	return false
+}
 
 // loader defines _f. That replaces itself at its first call, which a free lock does not need.
 const loader = `local function _f(_n)
@@ -111,14 +121,15 @@ const loader = `local function _f(_n)
 end
 `
 
-// search returns a binary search that sets _g to function _n. first is the number of
-// definitions[0].
-func search(definitions []string, first int) string {
+// search returns the parts of a binary search that sets _g to function _n. first is the number
+// of definitions[0].
+func search(definitions []string, first int) []string {
 	half := len(definitions) / 2
 	if half == 0 {
-		return "_g = function(" + definitions[0]
+		return []string{"_g = function(", definitions[0]}
 	}
-	return fmt.Sprintf("if _n < %d then %s else %s end", first+half, search(definitions[:half], first), search(definitions[half:], first+half))
+	return slices.Concat([]string{fmt.Sprint("if _n < ", first+half, " then ")}, search(definitions[:half], first),
+		[]string{" else "}, search(definitions[half:], first+half), []string{" end"})
 }
 
 // inline replaces the call of a function by its body. The results pass through __a, __b, as the
@@ -146,7 +157,7 @@ func compact(code string) string {
 		line, _, _ = strings.Cut(line, "--")
 		if line = strings.TrimSpace(line); line != "" {
 			must(!strings.ContainsAny(line, `"\`) && strings.Count(line, "'")%2 == 0, "strings have single quotes, no escapes and no --", line)
-			must(!strings.Contains(line, "_") || !ownName.MatchString(line), "a name begins with an underscore", line)
+			must(!hasOwnName(line), "a name begins with an underscore", line)
 			lines = append(lines, line)
 		}
 	}
