@@ -6,11 +6,11 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -135,15 +135,15 @@ func (e *engine) scriptCall(c *server.Peer, cmd string, args []string) bool {
 
 // The server reports what goes wrong while a script runs as a compile error,
 // with the position in front, and with a stack trace that compile errors lack.
-var runtimeError = regexp.MustCompile(`^-ERR Error compiling script \(new function\): (?:[^:]*:(\d+): )?(.*?) stack traceback:.*\r\n$`)
+var runtimeError = lazy.Regexp(`^-ERR Error compiling script \(new function\): (?:[^:]*:(\d+): )?(.*?) stack traceback:.*\r\n$`)
 
 // An error of a command begins with its code: WRONGTYPE, OOM, ERR.
-var errorCode = regexp.MustCompile(`^[A-Z]+ `)
+var errorCode = lazy.Regexp(`^[A-Z]+ `)
 
 // scriptError returns the error of a script in the words of Redis, with its code first. It does not
 // change other replies.
 func scriptError(reply, cmd string, args []string) string {
-	m := runtimeError.FindStringSubmatch(reply)
+	m := runtimeError().FindStringSubmatch(reply)
 	if m == nil {
 		return reply
 	}
@@ -151,7 +151,7 @@ func scriptError(reply, cmd string, args []string) string {
 	if m[1] != "" {
 		at += ":" + m[1]
 	}
-	if !errorCode.MatchString(text) {
+	if !errorCode().MatchString(text) {
 		text = "ERR " + at[1:] + ": " + text
 	}
 	sha := args[0]

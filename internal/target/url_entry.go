@@ -47,8 +47,6 @@ var (
 	encodedLogin = lazy.Regexp(`^[\w+]+://[^/?:@]*:[^/?:@\s]*@([^@]*$|[^/?@]*[/?])`)
 	// parameter matches within a name that has swallowed one.
 	parameter = lazy.Regexp(`[?&]\w+=`)
-	// hostName is wider than DNS allows, for the sake of containers' names and hosts files.
-	hostName = lazy.Regexp(`^[\pL\pN_][\pL\pN_.-]*$`)
 )
 
 // HasScheme returns whether an entry is a URL, and not host:port.
@@ -85,6 +83,14 @@ func checkEntry(text string) error {
 }
 
 // checkHost returns an error unless a URL has a host name or an IP address. Its port is optional.
+// isHostName allows more than DNS does, for the sake of containers' names and hosts files.
+func isHostName(host string) bool {
+	isOther := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !strings.ContainsRune("_.-", r)
+	}
+	return strings.IndexAny(host, ".-") != 0 && !strings.ContainsFunc(host, isOther)
+}
+
 func checkHost(u *url.URL) error {
 	const longestName = 254 // that DNS allows
 	host := u.Hostname()
@@ -93,7 +99,7 @@ func checkHost(u *url.URL) error {
 	switch isIPv6 := notIP == nil && strings.HasPrefix(u.Host, "["); {
 	case host == "":
 		return errNoHost
-	case len(host) > longestName, !isIPv6 && !hostName().MatchString(host):
+	case len(host) > longestName, !isIPv6 && !isHostName(host):
 		return errHost
 	case u.Port() != "" && (notPort != nil || port == 0):
 		return errPort

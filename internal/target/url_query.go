@@ -47,6 +47,9 @@ var (
 
 // dropNeedless removes the parameters that make no difference to a pool.
 func dropNeedless(u *url.URL, overTLS bool) {
+	if u.RawQuery == "" {
+		return // and leave the large patterns uncompiled
+	}
 	dropParameters(u, func(name, value string) bool {
 		return onlyTunes().MatchString(name+"="+value) || overTLS && asksForTLS().MatchString(name+"="+value)
 	})

@@ -2,12 +2,12 @@ package admin
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
@@ -58,7 +58,7 @@ func failsReplay(ctx context.Context, c *redis.Client, keys protocol.Keyspace) b
 	})
 }
 
-var versionText = regexp.MustCompile(`^(redis|valkey) (\d+)\.(\d+)\.(\d+)`)
+var versionText = lazy.Regexp(`^(redis|valkey) (\d+)\.(\d+)\.(\d+)`)
 
 // replayFixedIn has the first versions that are known to replay an AOF without ACL checks.
 var replayFixedIn = map[string][]int{"redis": {8, 6, 0}, "valkey": {9, 1, 2}}
@@ -66,7 +66,7 @@ var replayFixedIn = map[string][]int{"redis": {8, 6, 0}, "valkey": {9, 1, 2}}
 // replaysAsDefaultUser returns whether a version such as "redis 7.0.15" may have the fault, which
 // came with Redis 7.
 func replaysAsDefaultUser(version string) bool {
-	parts := versionText.FindStringSubmatch(version)
+	parts := versionText().FindStringSubmatch(version)
 	if parts == nil {
 		return false
 	}

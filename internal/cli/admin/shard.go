@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -152,10 +152,10 @@ type clusterRow struct {
 	addrs      []string
 }
 
-var rowLayout = regexp.MustCompile(`(?m)^(\w+) (\S+):(\d+)@\d+(?:,([^,\s]*)\S*)? \S+ (\S+) `)
+var rowLayout = lazy.Regexp(`(?m)^(\w+) (\S+):(\d+)@\d+(?:,([^,\s]*)\S*)? \S+ (\S+) `)
 
 func parseRows(text string) (rows []clusterRow) {
-	for _, f := range rowLayout.FindAllStringSubmatch(text, -1) {
+	for _, f := range rowLayout().FindAllStringSubmatch(text, -1) {
 		r := clusterRow{id: f[1], master: f[5], addrs: []string{net.JoinHostPort(f[2], f[3])}}
 		if f[4] != "" {
 			r.addrs = append(r.addrs, net.JoinHostPort(f[4], f[3]))
@@ -165,7 +165,7 @@ func parseRows(text string) (rows []clusterRow) {
 	return rows
 }
 
-var onlineReplica = regexp.MustCompile(`(?m)^slave\d+:ip=([^,]+),port=(\d+),state=online`)
+var onlineReplica = lazy.Regexp(`(?m)^slave\d+:ip=([^,]+),port=(\d+),state=online`)
 
 // replicationMembers returns the master of node i and its connected replicas.
 func replicationMembers(ctx context.Context, nodes *cli.Nodes, i int) ([]member, error) {
@@ -175,7 +175,7 @@ func replicationMembers(ctx context.Context, nodes *cli.Nodes, i int) ([]member,
 	}
 	all := []member{{[]string{master}, i}}
 	info, err := nodes.Clients[i].Info(ctx, "replication").Result()
-	for _, f := range onlineReplica.FindAllStringSubmatch(info, -1) {
+	for _, f := range onlineReplica().FindAllStringSubmatch(info, -1) {
 		all = append(all, member{[]string{net.JoinHostPort(f[1], f[2])}, i})
 	}
 	return all, err

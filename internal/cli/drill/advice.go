@@ -2,11 +2,11 @@ package drill
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/spf13/pflag"
 )
 
@@ -60,11 +60,11 @@ func readyWait(v *services) string {
 	return "2m"
 }
 
-var plainWord = regexp.MustCompile(`^[\w./:,-]+$`)
+var plainWord = lazy.Regexp(`^[\w./:,-]+$`)
 
 // shellWord returns text as one word of a shell.
 func shellWord(text string) string {
-	if plainWord.MatchString(text) {
+	if plainWord().MatchString(text) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"

@@ -7,12 +7,12 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lazy"
 )
 
 // nodeCommands are the user's commands that stop, start and fail over a node. sh runs them, with
@@ -25,11 +25,11 @@ type nodeCommands struct {
 }
 
 var (
-	placeholder        = regexp.MustCompile(`\{(node|addr|(replica-)?(host|port))\}`)
-	addrPlaceholder    = regexp.MustCompile(`\{(addr|(replica-)?(host|port))\}`)
-	replicaPlaceholder = regexp.MustCompile(`\{replica-(host|port)\}`)
+	placeholder        = lazy.Regexp(`\{(node|addr|(replica-)?(host|port))\}`)
+	addrPlaceholder    = lazy.Regexp(`\{(addr|(replica-)?(host|port))\}`)
+	replicaPlaceholder = lazy.Regexp(`\{replica-(host|port)\}`)
 	// shellSafe matches what is the same in a shell without quotes.
-	shellSafe = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`)
+	shellSafe = lazy.Regexp(`^[A-Za-z0-9._:/%+@\[\]-]*$`)
 )
 
 func (c nodeCommands) isEmpty() bool { return c.stop+c.start+c.failover == "" }
@@ -44,14 +44,14 @@ func (c nodeCommands) check(o *userNodes) error {
 		if text == "" {
 			continue
 		}
-		if flag != "--failover-cmd" && replicaPlaceholder.MatchString(text) {
+		if flag != "--failover-cmd" && replicaPlaceholder().MatchString(text) {
 			return cli.Usagef("%s: {replica-host} and {replica-port} are for --failover-cmd: use {host} and {port}", flag)
 		}
-		if !placeholder.MatchString(text) && o.Len() > 1 {
+		if !placeholder().MatchString(text) && o.Len() > 1 {
 			return cli.Usagef("%s does not say which node: use {node} (its number in the list, from 1), "+
 				"{host}, {port} or {addr} (host:port, or the path of a socket)", flag)
 		}
-		if flag == "--failover-cmd" && o.Target(o.Len()-1).Slot.InCluster() && !addrPlaceholder.MatchString(text) {
+		if flag == "--failover-cmd" && o.Target(o.Len()-1).Slot.InCluster() && !addrPlaceholder().MatchString(text) {
 			return cli.Usagef("%s does not say which shard: use {host} and {port} for its master, or {replica-host} and {replica-port}", flag)
 		}
 		for i := range o.Len() {
@@ -62,7 +62,7 @@ func (c nodeCommands) check(o *userNodes) error {
 			if host+port == "" && (strings.Contains(text, "{host}") || strings.Contains(text, "{port}")) {
 				return cli.Usagef("%s: node %d has a socket, so it has no {host} and {port}: use {node} or {addr}", flag, i+1)
 			}
-			if !shellSafe.MatchString(o.Nodes.Addr(i)) {
+			if !shellSafe().MatchString(o.Nodes.Addr(i)) {
 				return cli.Usagef("%s: the address of node %d has a character with a meaning in a shell: use another address", flag, i+1)
 			}
 		}
@@ -82,7 +82,7 @@ func expand(ctx context.Context, text string, o *userNodes, i int) (string, erro
 		return "", err
 	}
 	var replica string
-	if replicaPlaceholder.MatchString(text) {
+	if replicaPlaceholder().MatchString(text) {
 		master := o.NewClient(i)
 		defer master.Close()
 		if replica, err = findReplica(ctx, master, o.Target(i).Slot.InCluster()); err != nil {

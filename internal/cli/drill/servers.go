@@ -183,7 +183,7 @@ func findReplica(ctx context.Context, master *redis.Client, inCluster bool) (add
 		offset, _ := strconv.ParseInt(fields["offset"], 10, 64)
 		candidate := net.JoinHostPort(fields["ip"], fields["port"])
 		// A replica announces any text as its address, and a shell will read it.
-		if fields["state"] == "online" && offset > most && shellSafe.MatchString(candidate) {
+		if fields["state"] == "online" && offset > most && shellSafe().MatchString(candidate) {
 			addr, most = candidate, offset
 		}
 	}
@@ -223,7 +223,7 @@ func announcedReplica(nodes, inInfo string) (addr string, _ error) {
 		switch candidate := net.JoinHostPort(host, port); {
 		case candidate == inInfo:
 			return candidate, nil
-		case shellSafe.MatchString(candidate) && (addr == "" || port == portInInfo):
+		case shellSafe().MatchString(candidate) && (addr == "" || port == portInInfo):
 			addr = candidate
 		}
 	}

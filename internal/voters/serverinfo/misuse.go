@@ -2,8 +2,8 @@ package serverinfo
 
 import (
 	"cmp"
-	"regexp"
 
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -52,7 +52,7 @@ func misuseOf(f *fields, slot protocol.Slot) Misuse {
 }
 
 // clusterCode matches the errors that only a server with hash slots replies.
-var clusterCode = regexp.MustCompile(`\b(CROSSSLOT|MOVED|ASK|TRYAGAIN|CLUSTERDOWN)\b`)
+var clusterCode = lazy.Regexp(`\b(CROSSSLOT|MOVED|ASK|TRYAGAIN|CLUSTERDOWN)\b`)
 
 // Explain returns m as the reason for a server's refusal if it is the cause, and otherwise the
 // refusal. The text still begins with the error's code. A cluster's client has other keys than a
@@ -61,7 +61,7 @@ func (m Misuse) Explain(refusal error) error {
 	if m != ClusterServer || refusal == nil {
 		return refusal
 	}
-	code := clusterCode.FindString(refusal.Error())
+	code := clusterCode().FindString(refusal.Error())
 	if code == "" {
 		return refusal
 	}
