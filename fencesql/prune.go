@@ -47,7 +47,16 @@ func (s *Store) Prune(ctx context.Context, age time.Duration) (deleted int64, er
 
 // nextBatch returns the first keys that meet a condition.
 func (s *Store) nextBatch(ctx context.Context, condition string, args []any) (keys []digest, err error) {
-	rows, err := s.db.QueryContext(ctx, fmt.Sprintf("SELECT resource FROM %s WHERE %s ORDER BY resource LIMIT %d", s.table, condition, pruneBatch), args...)
+	query := s.db.QueryContext
+	if len(args) > 0 { // outside a transaction, PgBouncer may part lib/pq's query from its arguments
+		tx, err := s.db.BeginTx(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		defer tx.Rollback()
+		query = tx.QueryContext
+	}
+	rows, err := query(ctx, fmt.Sprintf("SELECT resource FROM %s WHERE %s ORDER BY resource LIMIT %d", s.table, condition, pruneBatch), args...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,15 +1,18 @@
 package fencesqltest
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -117,15 +120,41 @@ func TestPruneDeletesOnlyRowsThatWereNotClaimed(t *testing.T) {
 	})
 }
 
+const manyRows = "INSERT INTO redlock_fence SELECT decode(md5(n::text), 'hex'), 1, '', now() FROM generate_series(1, 20000) AS n"
+
 func TestPruneLeavesAFixedNumberOfPreparedStatements(t *testing.T) {
 	onEach(t, []backend{onPgx}, func(t *testing.T, s *site) {
 		s.db.SetMaxIdleConns(1) // so the count is that of Prune's connection
 		const prepared = "SELECT count(*) FROM pg_prepared_statements"
-		s.exec("INSERT INTO redlock_fence SELECT decode(md5(n::text), 'hex'), 1, '', now() FROM generate_series(1, 5000) AS n")
+		s.exec(manyRows)
 		s.age()
 		before := s.number(prepared)
-		require.EqualValues(t, 5000, s.prune(time.Hour))
+		require.EqualValues(t, 20000, s.prune(time.Hour))
 		require.Equal(t, before+2, s.number(prepared))
+	})
+}
+
+// By default lib/pq prepares and executes a query with arguments in separate round trips, between
+// which PgBouncer may give the server's connection to another client.
+func TestPruneWorksThroughABusyPgBouncer(t *testing.T) {
+	onEach(t, []backend{onPooledPq}, func(t *testing.T, s *site) {
+		s.exec(manyRows)
+		s.age()
+		others, stop := context.WithCancel(t.Context())
+		var busy sync.WaitGroup
+		defer busy.Wait()
+		defer stop()
+		for range 3 {
+			busy.Go(func() {
+				for others.Err() == nil {
+					assert.NoError(t, s.db.QueryRow("SELECT 1").Scan(new(int)))
+				}
+			})
+		}
+		store := s.newStore(s.open(strings.Replace(s.dsn, "&binary_parameters=yes", "", 1)))
+		deleted, err := store.Prune(t.Context(), time.Hour)
+		require.NoError(t, err)
+		require.EqualValues(t, 20000, deleted)
 	})
 }
 
