@@ -7,7 +7,11 @@ import (
 	"sync"
 )
 
-// Regexp is regexp.MustCompile at the first call of its result.
+// Patterns has the arguments of all calls of Regexp, so that a test can compile them.
+var Patterns []string
+
+// Regexp is regexp.MustCompile at the first call of its result. It is for package-level variables.
 func Regexp(expr string) func() *regexp.Regexp {
+	Patterns = append(Patterns, expr)
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }
