@@ -54,7 +54,7 @@ func scanAtOnce(b *testing.B, urls []string) {
 		defer client.Close()
 		all.Go(func() error {
 			keys := client.Scan(b.Context(), 0, "lock:*", survey.Page).Iterator()
-			for keys.Next(b.Context()) {
+			for range keys.Vals(b.Context()) {
 			}
 			return keys.Err()
 		})

@@ -41,6 +41,15 @@ var permitMutants = []mutant{
 	{"permits: a fair newcomer passes the queue",
 		one("permits.go", "if s.Fair {", "if false {"),
 		check{locktest, "TestAFairNewcomerLeavesAVanishedPermitToAWaiter", "not served"}},
+	{"permits: a crowd has one order in all queues",
+		one("internal/permit/lanes.go", "if offers < 2 {", "if true {"),
+		check{locktest, "TestACrowdGetsAtLeastHalfAsManyPermitsAsPlainLocks", "is not greater than"}},
+	{"permits: places are delayed without a crowd",
+		one("internal/permit/lanes.go", "if offers < 2 {", "if false {"),
+		check{locktest, "TestWhileNoOffersPileUpProcessesGetPermitsInTheirOrder", "not served"}},
+	{"permits: a place's delay has no bound",
+		one("internal/permit/lanes.go", "min(spreadTrips*roundTrip, widestSpread)", "time.Hour"),
+		check{locktest, "TestNobodyStarvesInACrowdOfFairCalls", "is not less than"}},
 }
 
 var simulatedPermitMutants = []mutant{
