@@ -52,7 +52,11 @@ func TestACrowdGetsAtLeastHalfAsManyPermitsAsPlainLocks(t *testing.T) {
 func TestNobodyStarvesInACrowdOfFairCalls(t *testing.T) {
 	skipIfShort(t)
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		use := share(crowdOf(t, ps), 6*time.Second, func(i int, p *Pool) scenario.TakePermit {
+		pools := crowdOf(t, ps)
+		for _, first := range []int{0, 16} { // the lane in which no call has a delay
+			occupyPermits(ps, first, first+1, time.Hour)
+		}
+		use := share(pools, 6*time.Second, func(i int, p *Pool) scenario.TakePermit {
 			if i < 3 {
 				return scenario.PermitOf(p, "a", WithPermits(crowdPermits))
 			}
