@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"crypto/tls"
 	"math"
 	"slices"
 	"sync"
@@ -72,6 +73,9 @@ func (s site) openRedsync(b testing.TB) member {
 	for _, u := range s.urls {
 		o, err := redis.ParseURL(u)
 		require.NoError(b, err)
+		if o.TLSConfig != nil { // so that its handshakes cost what ours do
+			o.TLSConfig.CurvePreferences = []tls.CurveID{tls.X25519MLKEM768, tls.X25519}
+		}
 		c := redis.NewClient(o)
 		b.Cleanup(func() { _ = c.Close() })
 		pools = append(pools, goredis.NewPool(c))

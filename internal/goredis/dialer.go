@@ -21,7 +21,7 @@ func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) 
 		if config == nil {
 			return d.DialContext(ctx, network, addr)
 		}
-		return (&tls.Dialer{NetDialer: d, Config: config}).DialContext(ctx, network, addr)
+		return (&tls.Dialer{NetDialer: d, Config: withCheapKeyShare(config)}).DialContext(ctx, network, addr)
 	}
 }
 

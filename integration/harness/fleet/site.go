@@ -21,7 +21,10 @@ import (
 // A URL cannot name a CA, so no client verifies the certificate. That saves the servers nothing.
 const skipVerify = "skip_verify=true"
 
-func unverified() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
+// unverified is redsync's config. It names the groups, so that its handshakes cost what ours do.
+func unverified() *tls.Config {
+	return &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519MLKEM768, tls.X25519}}
+}
 
 // Topology starts servers that show a certificate. They end with the test.
 type Topology func(testing.TB, servers.Certificate) *Site
