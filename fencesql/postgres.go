@@ -118,9 +118,9 @@ func (postgres) olderThan(seconds int64) string {
 }
 
 // deleteWhere skips rows that are being claimed: PostgreSQL may lock rows in any order, so to wait
-// could deadlock.
+// could deadlock. With IN instead of an array, it scans a table of middle size for each batch.
 func (postgres) deleteWhere(table, condition string) string {
-	return fmt.Sprintf("DELETE FROM %[1]s WHERE resource IN (SELECT resource FROM %[1]s WHERE %[2]s FOR UPDATE SKIP LOCKED)", table, condition)
+	return fmt.Sprintf("DELETE FROM %[1]s WHERE resource = ANY(ARRAY(SELECT resource FROM %[1]s WHERE %[2]s FOR UPDATE SKIP LOCKED))", table, condition)
 }
 
 func (postgres) literal(d digest) string { return fmt.Sprintf("decode('%x', 'hex')", d) }
