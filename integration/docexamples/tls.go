@@ -20,7 +20,7 @@ func OpenMutualTLS(addrs []string, caFile, certFile, keyFile string, opts ...red
 		if err != nil {
 			return nil, err
 		}
-		// With Go's default groups, a handshake can cost the server four times the CPU.
+		// With Go's default groups, a handshake can cost the server three times the CPU.
 		groups := []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384}
 		config := &tls.Config{RootCAs: x509.NewCertPool(), CurvePreferences: groups}
 		if !config.RootCAs.AppendCertsFromPEM(ca) {

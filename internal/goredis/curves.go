@@ -12,8 +12,8 @@ import (
 // or the process's settings choose the key exchanges.
 //
 // By default, Go sends key shares for X25519MLKEM768 and P-384. A server with OpenSSL 3.0 takes the
-// latter, which makes its handshake four times as expensive, and it does all handshakes on one core.
-// If the same groups are named explicitly, Go sends X25519 in the place of P-384.
+// latter, which makes its handshake nearly three times as expensive, and it does all handshakes on
+// one core. If the same groups are named explicitly, Go sends X25519 in the place of P-384.
 func withCheapKeyShare(config *tls.Config) *tls.Config {
 	if len(config.CurvePreferences) > 0 || !slices.Contains(defaultCurves(), tls.X25519) {
 		return config
