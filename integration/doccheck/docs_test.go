@@ -77,9 +77,6 @@ func TestDocsNameDeclarationsThatExist(t *testing.T) {
 	} {
 		declared := mentions(t, c.files, c.declared)
 		for _, m := range mentions(t, pages, c.named) {
-			if m.file == resultsPage && kind == "make target" {
-				continue // it is generated, and each row is about the commit that it names
-			}
 			exists := slices.ContainsFunc(declared, func(d mention) bool { return d.text == m.text })
 			assert.True(t, exists, "%s names the %s %s", m.file, kind, m.text)
 		}
