@@ -53,7 +53,7 @@ func (s *Store) nextBatch(ctx context.Context, condition string, args []any) (ke
 		if err != nil {
 			return nil, err
 		}
-		defer tx.Rollback()
+		defer tx.Commit() // it only reads, and monitors count rollbacks
 		query = tx.QueryContext
 	}
 	rows, err := query(ctx, fmt.Sprintf("SELECT resource FROM %s WHERE %s ORDER BY resource LIMIT %d", s.table, condition, pruneBatch), args...)
