@@ -21,7 +21,7 @@ func OpenMutualTLS(addrs []string, caFile, certFile, keyFile string, opts ...red
 			return nil, err
 		}
 		// With Go's default groups, a handshake can cost the server three times the CPU.
-		groups := []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384}
+		groups := []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
 		config := &tls.Config{RootCAs: x509.NewCertPool(), CurvePreferences: groups}
 		if !config.RootCAs.AppendCertsFromPEM(ca) {
 			return nil, fmt.Errorf("%s has no certificate", caFile)
