@@ -69,7 +69,7 @@ func (k *checker) freed(c *claim, h *hold, err error) {
 // endsInTime checks that a majority has dropped h's keys, or will by the end of its minimum hold or
 // grace. k.mu must be held.
 func (k *checker) endsInTime(h *hold) {
-	if k.w.ctx.Err() != nil || h.c.gone() || h.pool.isClosed() || k.tampered[h.Token()] != untouched {
+	if k.w.ctx.Err() != nil || h.c.gone() || h.mayOutlivePool() || k.tampered[h.Token()] != untouched {
 		return
 	}
 	var allowed time.Duration
@@ -90,4 +90,10 @@ func (k *checker) endsInTime(h *hold) {
 			return
 		}
 	}
+}
+
+// mayOutlivePool returns whether h's pool may have closed before h was given back. Shutdown does not
+// wait for a lock that is lost, so nothing may be left to call off its grace.
+func (h *hold) mayOutlivePool() bool {
+	return h.pool.isClosed() || h.pool.refuses.ago() >= 0 && errors.Is(h.Err(), redlock.ErrLost)
 }
