@@ -2,7 +2,6 @@ package locking
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -89,7 +88,9 @@ func TestUnlockDuringCloseLeavesNothing(t *testing.T) {
 		for _, l := range locks {
 			unlocking.Go(func() { _ = l.Unlock(bg) })
 		}
-		runtime.Gosched()
+		for _, l := range locks {
+			<-l.Context().Done() // Close leaves the keys of a lock whose Unlock has not begun
+		}
 		_ = p.Close() // may return an error about an Unlock that asked once more
 		unlocking.Wait()
 		require.NoError(t, r.NoKeys())
