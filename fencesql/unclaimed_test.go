@@ -115,10 +115,12 @@ func TestTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 			return in.pool.Do(in.ctx, "exports", idle, redlock.WithPermits(2))
 		},
 		"a refused lock": func(in inside) error {
-			_, err := in.pool.Lock(redlock.Outside(in.ctx), "payee")
+			if _, err := in.pool.Lock(redlock.Outside(in.ctx), "payee"); err != nil {
+				return err
+			}
 			_, refusal := in.pool.TryLock(in.ctx, "payee")
 			require.ErrorIs(t, refusal, redlock.ErrHeld)
-			return err
+			return nil
 		},
 		"Outside of an unrelated ctx": func(in inside) error {
 			return in.pool.Do(redlock.Outside(t.Context()), "cache", idle)
