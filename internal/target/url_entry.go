@@ -83,14 +83,6 @@ func checkEntry(text string) error {
 }
 
 // checkHost returns an error unless a URL has a host name or an IP address. Its port is optional.
-// isHostName allows more than DNS does, for the sake of containers' names and hosts files.
-func isHostName(host string) bool {
-	isOther := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !strings.ContainsRune("_.-", r)
-	}
-	return strings.IndexAny(host, ".-") != 0 && !strings.ContainsFunc(host, isOther)
-}
-
 func checkHost(u *url.URL) error {
 	const longestName = 254 // that DNS allows
 	host := u.Hostname()
@@ -105,4 +97,12 @@ func checkHost(u *url.URL) error {
 		return errPort
 	}
 	return nil
+}
+
+// isHostName allows more than DNS does, for the sake of containers' names and hosts files.
+func isHostName(host string) bool {
+	isOther := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !strings.ContainsRune("_.-", r)
+	}
+	return strings.IndexAny(host, ".-") != 0 && !strings.ContainsFunc(host, isOther)
 }
