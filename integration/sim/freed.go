@@ -93,7 +93,7 @@ func (k *checker) endsInTime(h *hold) {
 }
 
 // mayOutlivePool returns whether h's pool may have closed before h was given back. Shutdown does not
-// wait for a lock that is lost, so nothing may be left to call off its grace.
+// wait for a lost lock beyond its deadline, so nothing may be left to call off its grace.
 func (h *hold) mayOutlivePool() bool {
 	return h.pool.isClosed() || h.pool.refuses.ago() >= 0 && errors.Is(h.Err(), redlock.ErrLost)
 }
