@@ -2,19 +2,14 @@ package redlock
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
-
-	"github.com/redlock/redlock/internal/reason"
 )
 
-// A cancelled write may still reach the database, after the next owner has read. The grace
-// (WithGrace) guards against that twice. This file has the first half, and says what counts as
-// interrupted; internal/lease/interrupted.go keeps the keys.
+// A cancelled write may still reach the database, after the next owner has read. Two things guard
+// against that: the grace (WithGrace), which is in this file, and the lock delay (lockdelay.go).
 //
 //	the caller's ctx ends         fn's ctx ends, and fn fails         the keys expire
-//	        |-------- a grace --------|------------- a grace -------------|
+//	        |------- the grace -------|--------- the lock delay ----------|
 //	          short work finishes          its last write can land
 
 // runForCaller runs fn under l, and unlocks. The end of the caller's ctx reaches fn a grace later,
@@ -81,32 +76,4 @@ func (d *delayedContext) AfterFunc(f func()) (stop func() bool) {
 func (d *delayedContext) end() {
 	close(d.done)
 	d.endChild()
-}
-
-// isInterrupted reports whether a function under l, whose ctx is work, may have left a write under
-// way when it failed with err. That is so after any cancellation or timeout, also of a ctx that we
-// do not know, and after any failure once work has ended, because not all drivers wrap ctx's error.
-func (l *Lock) isInterrupted(work context.Context, err error) bool {
-	if err == nil || isSettled(err) {
-		return false
-	}
-	// The loss of a further lock hides context.Canceled, and net/http returns a ctx's cause.
-	return work.Err() != nil || reason.IsInterruption(err) || errors.Is(err, ErrLost) ||
-		errors.Is(err, context.Cause(l.ctx))
-}
-
-// isSettled reports whether err stems only from calls that leave no write for the next owner to
-// miss: a wait for a further lock, or a transaction whose claim makes that owner wait.
-func isSettled(err error) bool {
-	switch e := err.(type) {
-	case reason.Settled, *QuorumError:
-		return true
-	case *workError:
-		return isSettled(e.err)
-	case interface{ Unwrap() error }:
-		return isSettled(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		return !slices.ContainsFunc(e.Unwrap(), func(part error) bool { return !isSettled(part) })
-	}
-	return slices.Contains(notBegun, err)
 }

@@ -65,6 +65,7 @@ func (ev Event) attrs(k eventKind) []slog.Attr {
 	number("attempt", ev.Attempt)
 	span("wait", ev.Wait)
 	span("hold", ev.Hold)
+	span("lock_delay", ev.LockDelay)
 	span("lateness", ev.Lateness)
 	// The node counts of a "lost" event date from before the loss, so leave them out.
 	if ev.Nodes > 0 && len(ev.Resources) > 0 && k != evLost {

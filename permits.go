@@ -102,7 +102,7 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 
 	// 1. Join the local queue of calls that wait for the semaphore. If no call waits there, look
 	// for a free permit first.
-	inLine := &permit.Call{Since: w.since, Fair: w.Fair, Stop: w.stop}
+	inLine := &permit.Call{Rank: w.rank(), Fair: w.Fair, Stop: w.stop}
 	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
 		if ctx.Err() != nil {

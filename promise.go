@@ -25,8 +25,8 @@ func (p *Pool) promiseIn(ctx context.Context) *promise {
 }
 
 // runPromised is runToCompletion for a function that may take further locks during Shutdown. It
-// marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. Shutdown waits
-// for fn, and the exemption ends when fn returns.
+// marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. The exemption
+// ends when fn returns.
 func (l *Lock) runPromised(fn func(context.Context) error) error {
 	p := l.pool
 	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
@@ -37,8 +37,6 @@ func (l *Lock) runPromised(fn func(context.Context) error) error {
 	}
 	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
 	return l.runToCompletion(l.ctx, func(ctx context.Context) error {
-		p.life.InUse.Add() // a handoff ends the handle, but fn may go on
-		defer p.life.InUse.Done()
 		defer close(made.returned)
 		return fn(ctx)
 	})

@@ -38,7 +38,7 @@ func (r *reporter) event(k eventKind, a *lease.Acquisition) Event {
 
 func (r *reporter) describe(a *lease.Acquisition, s lease.Snapshot) Event {
 	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
-		Margin: s.Margin, Validity: s.Validity}
+		Margin: s.Margin, Validity: s.Validity, LockDelay: s.LockDelay}
 }
 
 func (r *reporter) acquired(l *Lock, c *lockCall) {

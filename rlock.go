@@ -60,9 +60,9 @@ func (w *waitingCall) Group() any {
 }
 
 // Share implements waiting.Caller. It gives the call a handle of the read lock that a call with the
-// same Group has just won. It returns false if that lock has ended.
+// same Group has just won. It returns false if that lock, or the call's ctx, has ended.
 func (w *waitingCall) Share(won any) bool {
-	if l := (&Lock{pool: w.pool, ctx: w.ctx}); l.handle.Share(won.(*lease.Acquisition), w.at) {
+	if l := (&Lock{pool: w.pool, ctx: w.ctx}); w.ctx.Err() == nil && l.handle.Share(won.(*lease.Acquisition), w.at) {
 		w.shared = l
 	}
 	return w.shared != nil

@@ -140,7 +140,7 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	defer l.pool.life.Working.Done()
 	work := l.Context()
 	err = errPanicked
-	defer func() { err = l.endWork(work, err, l.isInterrupted(work, err)) }()
+	defer func() { err = l.endWork(work, l.assess(work, err)) }()
 	return l.watchWork(work, fn)
 }
 
@@ -233,13 +233,13 @@ func (l *Lock) run(work context.Context, cancel context.CancelCauseFunc, fn func
 	}
 	err = errPanicked
 	defer func() {
-		interrupted := l.isInterrupted(work, err)
+		result := l.assess(work, err)
 		cancel(context.Canceled)
 		l.pool.checkDeadline(l.acquisition())
 		// End the handle. The unlock follows in endWork, once no function runs under l (see
 		// Lock.Do).
 		l.handle.Retire(ErrUnlocked)
-		err = l.endWork(work, err, interrupted)
+		err = l.endWork(work, result)
 	}()
 	l.handle.Bind(cancel)
 	return l.watchWork(work, fn)
@@ -287,31 +287,65 @@ func (l *Lock) warning(err error) Event {
 	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
-// beginWork records that a function runs under l. If l has ended, beginWork returns l.Err instead.
+// beginWork records that a function runs under l, for which Shutdown waits even if the lock is lost
+// or handed off. If l has ended, beginWork returns l.Err instead.
 func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
 	}
+	l.pool.life.InUse.Add() // first, while the handle keeps the count above 0
 	l.pool.checkDeadline(l.acquisition())
-	return l.handle.BeginWork()
+	err := l.handle.BeginWork()
+	if err != nil {
+		l.pool.life.InUse.Done()
+	}
+	return err
 }
 
-// endWork records that a function under l, whose ctx was work, has returned result, and returns the
-// error for the caller. If l is retired (ended, but not yet unlocked), the last function to return
-// unlocks it. The error matches ErrLost if the lock was lost. So it does if the function failed
-// after WithGrace, or the loss of an enclosing lock, had ended its ctx.
-func (l *Lock) endWork(work context.Context, result error, interrupted bool) error {
+// workResult is how a function under a lock has ended.
+type workResult struct {
+	err       error
+	lockDelay time.Duration
+}
+
+// assess returns the result of a function under l, whose ctx is work, that has returned err. It
+// replaces an error whose methods panic, such as a nil *url.Error, so that the lock is still
+// unlocked, and the caller can inspect the result.
+func (l *Lock) assess(work context.Context, err error) (result workResult) {
+	if err == nil {
+		return workResult{}
+	}
+	defer func() {
+		if recover() != nil {
+			result.err = usageError("the function returned a %T (%[1]v) whose methods panic; for success, return a plain nil", err)
+			result.lockDelay = l.lockDelay(work, result.err)
+		}
+	}()
+	_ = errors.Is(err, errPanicked) // reaches each error of the tree, which lockDelay may not
+	return workResult{err, l.lockDelay(work, err)}
+}
+
+// endWork records that a function under l, whose ctx was work, has ended, and returns the error for
+// the caller. If l is retired (ended, but not yet unlocked), the last function to return unlocks
+// it. The error matches ErrLost if the lock was lost. So it does if the function failed after
+// WithGrace, or the loss of an enclosing lock, had ended its ctx.
+func (l *Lock) endWork(work context.Context, result workResult) error {
+	defer l.pool.life.InUse.Done()
+	kept, mustUnlock := l.handle.EndWork(result.lockDelay)
+	if kept > 0 {
+		l.reportLockDelay(kept, result.err)
+	}
 	var ended error
-	if l.handle.EndWork(interrupted) {
+	if mustUnlock {
 		ended = l.Unlock(l.ctx)
 	} else {
 		ended = l.state().Lost
 	}
-	if result != nil && !errors.Is(ended, ErrLost) {
+	if result.err != nil && !errors.Is(ended, ErrLost) {
 		ended = cmp.Or(l.handle.State().Grace, lossOf(work))
-		if errors.Is(result, context.Canceled) { // the function may have used the caller's ctx
+		if errors.Is(result.err, context.Canceled) { // the function may have used the caller's ctx
 			ended = cmp.Or(ended, lossOf(l.ctx))
 		}
 	}
-	return afterWork(result, ended)
+	return afterWork(result.err, ended)
 }

@@ -86,7 +86,7 @@ func withLoss(ctx context.Context, err error) error {
 // interrupted or stale transaction need not keep its lock: the next owner's claim waits for the
 // outcome anyway.
 func settled(ctx context.Context, err error) error {
-	if err != nil && ctx != nil && (ctx.Err() != nil || reason.IsInterruption(err) || errors.Is(err, redlock.ErrLost)) {
+	if err != nil && ctx != nil && (ctx.Err() != nil || reason.InterruptionOf(err) != reason.NotInterrupted || errors.Is(err, redlock.ErrLost)) {
 		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err

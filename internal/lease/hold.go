@@ -31,6 +31,8 @@ type longKeys struct {
 	unlocking bool  // the hold began with an Unlock whose round has no verdict yet
 	stopping  int32 // functions that must stop in good order to call the hold off, see keepPastMaxHold
 
+	lockDelay time.Duration // the length of keep, if interrupted work has set it
+
 	resizing *resizing // nil before ExtendFor
 }
 

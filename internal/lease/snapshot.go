@@ -12,6 +12,8 @@ type Snapshot struct {
 	Validity time.Duration // remaining; 0 after the deadline
 	Holding  int           // voting nodes that have the keys
 	Margin   int           // how many of them may silently lose the keys, see margin
+
+	LockDelay time.Duration // that follows its interrupted work; 0: none
 }
 
 // Snapshot returns the lock's present state.
@@ -28,6 +30,8 @@ func (a *Acquisition) snapshot(now clock.Instant, holding int) Snapshot {
 		Validity: max(0, a.proof.remaining(now)),
 		Holding:  holding,
 		Margin:   margin(a.proof.holding(now, a.env.Voters.VotesApart), a.env.K, a.env.N),
+
+		LockDelay: a.proof.long.orZero().lockDelay,
 	}
 }
 

@@ -53,11 +53,12 @@ type Policy struct {
 	NodeTimeout time.Duration
 	MinHold     time.Duration // how long others are kept out, however early Unlock comes
 	Grace       time.Duration // how long before the deadline the work's ctx ends
-	WriteGrace  time.Duration // for work to finish, and for an interrupted write to land
+	WriteGrace  time.Duration // for work to finish; also the longest lock delay
 	Label       string
 	Permits     int // of a semaphore; otherwise 0
 
 	AwaitsHolder bool // a call with a minimum hold waits for a holder: it has its own WithMaxWait
+	HasWithGrace bool // WriteGrace is not the default
 }
 
 // Names is what a lock covers: its resources, sorted, and then the key of each. It is read-only.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/waiting"
 )
@@ -13,9 +12,9 @@ import (
 // Call is one waiting call. Use Enter or Follow first, then Turn and Report in a loop, and at last
 // Leave.
 type Call struct {
-	Since clock.Mono      // when it began
-	Fair  bool            // it never uses the place of an earlier call of its process
-	Stop  <-chan struct{} // closed when the pool ends the call
+	waiting.Rank
+	Fair bool            // it never uses the place of an earlier call of its process
+	Stop <-chan struct{} // closed when the pool ends the call
 
 	line  *line
 	turns chan Turn

@@ -27,15 +27,15 @@ const (
 //
 // Nobody starves: a place in a queue has the arrival time of a call, plus at most widestSpread, and
 // is good for one lock. So only calls that came before that time, or the places that these have
-// left behind, can pass a call. Nobody waits for what is free: an offer for which no call is left
-// is passed on at once.
+// left behind, can pass a call that is not late (waiting.Rank). Nobody waits for what is free: an
+// offer for which no call is left is passed on at once.
 //
 // The semaphore's mu guards it, and must be held for its unexported methods.
 type line struct {
 	sem     *Semaphore
 	ls      *waiting.Lines
 	name    protocol.Waiter
-	calls   []*Call // by arrival
+	calls   []*Call // by rank
 	queues  []queue // by permit
 	ramp    ramp
 	last    any  // see Call.Last
@@ -103,9 +103,13 @@ func (l *line) add(c *Call) bool {
 		return false
 	}
 	c.line, c.turns = l, make(chan Turn, 1)
-	l.calls = slices.Insert(l.calls, sort.Search(len(l.calls), func(i int) bool { return l.calls[i].Since > c.Since }), c)
+	l.insert(c)
 	l.advance()
 	return true
+}
+
+func (l *line) insert(c *Call) {
+	l.calls = slices.Insert(l.calls, sort.Search(len(l.calls), func(i int) bool { return c.GoesBefore(&l.calls[i].Rank) }), c)
 }
 
 // remove ends the line with its last call.
@@ -217,12 +221,21 @@ func (l *line) giveTurn(c *Call, q *queue) {
 	c.turns <- Turn{q.permit, place.As(protocol.Queued)}
 }
 
-// firstIdle returns the earliest call without a turn; nil if there is none.
+// firstIdle returns the call that gets the next turn; nil if all have one. That is the earliest
+// call that is not late, if there is any.
 func (l *line) firstIdle() *Call {
-	if i := slices.IndexFunc(l.calls, func(c *Call) bool { return c.asks == nil }); i >= 0 {
-		return l.calls[i]
+	for now := l.ls.Clock.Mono(); ; {
+		i := slices.IndexFunc(l.calls, func(c *Call) bool { return c.asks == nil })
+		if i < 0 {
+			return nil
+		}
+		c := l.calls[i]
+		if !c.TurnsLate(now) {
+			return c
+		}
+		l.calls = slices.Delete(l.calls, i, i+1)
+		l.insert(c)
 	}
-	return nil
 }
 
 func (l *line) placeOf(c *Call) protocol.Place {

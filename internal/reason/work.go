@@ -3,9 +3,6 @@ package reason
 import (
 	"context"
 	"errors"
-	"fmt"
-
-	"github.com/redlock/redlock/internal/lazy"
 )
 
 // NotCanceled is the error of work that the loss of a lock has ended. It matches all that Err does
@@ -30,14 +27,3 @@ func (e Settled) Error() string { return e.Err.Error() }
 
 // Unwrap returns Err.
 func (e Settled) Unwrap() error { return e.Err }
-
-// interruptionText matches what is left of a cancellation or a timeout after %v or gRPC.
-var interruptionText = lazy.Regexp(`context (canceled|deadline exceeded)|i/o timeout|code = (Canceled|DeadlineExceeded)`)
-
-// IsInterruption reports whether err is a cancellation or a timeout. Its text counts, too, because
-// a missed interruption can lose an update.
-func IsInterruption(err error) bool {
-	var timeout interface{ Timeout() bool }
-	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
-		errors.As(err, &timeout) && timeout.Timeout() || interruptionText().MatchString(fmt.Sprint(err))
-}

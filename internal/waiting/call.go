@@ -23,6 +23,7 @@ type Call struct {
 	caller Caller
 
 	// From its Want.
+	rank     Rank
 	fair     bool
 	expires  bool
 	maxPause time.Duration
@@ -73,11 +74,11 @@ type Caller interface {
 
 // Want is what a call waits for.
 type Want struct {
+	Rank
 	Keys    []string
-	Fair    bool       // the call has a place of its own, see WithFair
-	Reads   bool       // it shares its key with other readers
-	Expires bool       // its lock may end by the expiry of its keys, and not by a release
-	Since   clock.Mono // when it began
+	Fair    bool // the call has a place of its own, see WithFair
+	Reads   bool // it shares its key with other readers
+	Expires bool // its lock may end by the expiry of its keys, and not by a release
 	// MaxPause is its longest pause between rounds, which also limits those of the calls before it;
 	// 0: no limit.
 	MaxPause time.Duration
@@ -93,7 +94,7 @@ func (ls *Lines) Enter(c *Call, caller Caller, want Want) (full int) {
 		return i
 	}
 	c.lines, c.caller, c.fair, c.expires, c.arrival = ls, caller, want.Fair, want.Expires, ls.arrivalAt(want.Since)
-	c.stop = want.Stop
+	c.rank, c.stop = want.Rank, want.Stop
 	if ls.Polls {
 		c.standAside(want)
 	} else {
@@ -102,7 +103,7 @@ func (ls *Lines) Enter(c *Call, caller Caller, want Want) (full int) {
 	return -1
 }
 
-// lineUp appends a call to the line for its keys, which it opens if there is none. ls.mu must be
+// lineUp adds a call to the line for its keys, which it opens if there is none. ls.mu must be
 // held.
 func (c *Call) lineUp(want Want) {
 	ls, keys := c.lines, want.Keys
@@ -122,7 +123,8 @@ func (c *Call) lineUp(want Want) {
 	if want.Fair && len(keys) > 1 {
 		l.reservation.length = firstReservation
 	}
-	c.line, l.calls = l, append(l.calls, c)
+	c.line = l
+	l.insert(c)
 
 	// The line may be in a long back-off that an earlier call has chosen. The new call's own limit
 	// must hold for it all the same.
@@ -170,6 +172,8 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	case ended != nil:
 		c.asking = true // so that nobody begins a round for it before it leaves
 		return false, ended
+	case l.passLateCalls(now):
+		l.advance() // this may begin a round for c itself
 	case l.calls[0] == c && l.schedule(now):
 		l.beginRound(now)
 		return true, nil
@@ -178,7 +182,7 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 		c.wake = make(chan struct{}, 1)
 	}
 	ls.startListening()
-	return false, nil
+	return c.asking, nil
 }
 
 // ended returns why the call has to give up; nil if it may go on waiting.

@@ -11,7 +11,8 @@
 //   - A place is a process's position in the queues: the time at which it began to wait, and its
 //     name (place.go).
 //   - A line is in this process. It has the calls that wait for the same key, of which only the
-//     first asks the nodes (line.go).
+//     first asks the nodes (line.go). A call that is about to run out of time is late, and lets
+//     later ones go first (late.go).
 //   - An offer is a released key that a node keeps for the first process of its queue, for 200 ms.
 //     The node announces it in a pub/sub message, the wake-up. Others find the key taken meanwhile.
 //     A process that does not want the key passes the offer on.

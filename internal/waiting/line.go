@@ -9,8 +9,9 @@ import (
 )
 
 // line is the calls of this process for the same key, or one call for several keys. They are served
-// in the order in which they came. Only the first one asks the nodes, so a thousand waiting
-// goroutines cost them no more than one. A line without calls is deleted.
+// in the order in which they came, unless they are late (late.go). Only the first one asks the
+// nodes, so a thousand waiting goroutines cost them no more than one. A line without calls is
+// deleted.
 //
 // To ask is to begin a round: an acquire on all nodes. The first call does so as soon as one of
 // these is true, unless the line backs off:
@@ -129,7 +130,9 @@ func (l *line) drop() {
 // that breaks or is back, the poll, and the timer itself. A call that is awake checks for itself,
 // in Call.takeTurn.
 func (l *line) advance() {
-	if now := l.lines.Clock.Mono(); len(l.calls) > 0 && l.schedule(now) {
+	now := l.lines.Clock.Mono()
+	l.passLateCalls(now)
+	if len(l.calls) > 0 && l.schedule(now) {
 		l.start(now)
 	}
 }
@@ -144,6 +147,7 @@ func (l *line) schedule(now clock.Mono) bool {
 
 	// 1. Is a round due?
 	l.givePlace(c, now)
+	lateAt := l.moveBackIfLate(c, now)
 	placeIsNew := c.place != l.place
 	if !l.timing.isBackingOff(now) && (placeIsNew || l.offers.suffice(l.lines.K) || now >= l.timing.due) {
 		return true
@@ -152,7 +156,7 @@ func (l *line) schedule(now clock.Mono) bool {
 	// 2. Leave the queues in which the line may no longer stand, and confirm the others to the
 	// nodes that have asked.
 	at := l.yieldIfOver(now) // first, as it may change timing.due
-	at = min(at, l.stopInsistingIfOver(now), max(l.timing.notBefore, l.timing.due))
+	at = min(at, lateAt, l.stopInsistingIfOver(now), max(l.timing.notBefore, l.timing.due))
 	l.answerProbes(now)
 
 	// 3. Come back then.

@@ -48,12 +48,16 @@ func (l *line) givePlace(c *Call, now clock.Mono) {
 			c.place, c.arrival = l.place, l.arrival
 		}
 	}
-	if changed := ls.correct(&c.arrival, now); !changed && c.place != protocol.NoPlace {
-		return
+	if changed := ls.correct(&c.arrival, now); changed || c.place == protocol.NoPlace {
+		l.newPlace(c)
 	}
+}
+
+// newPlace makes the place of the line's first call from that call's arrival, and begins a streak.
+func (l *line) newPlace(c *Call) {
 	micros := c.arrival.micros
 	if micros == 0 {
-		micros = max(0, ls.Clock.Wall().UnixMicro()) // a guess, until the nodes' time is known
+		micros = max(0, l.lines.Clock.Wall().UnixMicro()) // a guess, until the nodes' time is known
 	}
 	c.place, l.arrival, l.streak.locks = protocol.NewPlace(uint64(micros), l.id.name), c.arrival, 0
 }

@@ -37,7 +37,9 @@ func (ls *Lines) LockEnded(keys []string, reads bool, leave protocol.Action, rel
 // passToNextCall releases a lock of this process for whose key the line waits.
 func (l *line) passToNextCall(release func(protocol.Action)) {
 	l.heldHere = false
-	c, now := l.calls[0], l.lines.Clock.Mono()
+	now := l.lines.Clock.Mono()
+	l.passLateCalls(now)
+	c := l.calls[0]
 	if c.asking { // its own round, or its leaving, takes care of the place
 		release(protocol.Action{})
 		return

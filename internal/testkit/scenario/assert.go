@@ -66,7 +66,7 @@ func (r *Recorder) Observer() Observer {
 		r.events[e.Name] = append(r.events[e.Name], e)
 	}
 	return Observer{Acquired: note, GaveUp: note, Denied: note, Renewed: note, RenewalFailed: note, Degraded: note, Restored: note, Lost: note,
-		Released: note, NodeLost: note, NodeBack: note, VoteLost: note, VoteBack: note, ClockStepped: note, UndoPending: note, Warning: note}
+		LockDelay: note, Released: note, NodeLost: note, NodeBack: note, VoteLost: note, VoteBack: note, ClockStepped: note, UndoPending: note, Warning: note}
 }
 
 // Of returns the events that have the name.

@@ -1,0 +1,87 @@
+package reason
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redlock/redlock/internal/lazy"
+)
+
+// Interruption is how surely an error shows that a request was left without its answer, and so may
+// still take effect.
+type Interruption uint8
+
+const (
+	NotInterrupted Interruption = iota
+	// Suspected says that the error's text shows it, or a type that also has other meanings. A
+	// service's customer can cause such an error, for example with a name that the text quotes.
+	Suspected
+	// Certain says that the error's type is that of a cancellation, a timeout or a broken
+	// connection.
+	Certain
+)
+
+// InterruptionOf returns what err shows.
+func InterruptionOf(err error) Interruption {
+	var timeout interface{ Timeout() bool }
+	socket, _ := errors.AsType[*net.OpError](err)
+	// If a ctx with a cause of its own ends a request, net/http wraps only that cause.
+	request, _ := errors.AsType[*url.Error](err)
+	switch {
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
+		errors.As(err, &timeout) && timeout.Timeout(),
+		socket != nil && slices.Contains([]string{"read", "readfrom", "write", "writeto"}, socket.Op):
+		return Certain
+	case request != nil && request.Op != "parse", errors.Is(err, io.EOF), interruptionPhrase(err) != "":
+		return Suspected
+	}
+	return NotInterrupted
+}
+
+// IsDial reports whether err itself is the failure to connect, after which nothing was sent.
+func IsDial(err error) bool {
+	socket, ok := err.(*net.OpError)
+	return ok && socket.Op == "dial"
+}
+
+// NameInterruption returns the phrase of err's text that shows an interruption, or else err's type.
+// Unlike the whole text, that has no secret and no customer's data.
+func NameInterruption(err error) string {
+	if phrase := interruptionPhrase(err); phrase != "" {
+		return strconv.Quote(phrase)
+	}
+	return fmt.Sprintf("an error of type %T", err)
+}
+
+// interruptionPhrases are what drivers, and formatting with %v, leave of an interruption. The list
+// is generous, because a missed interruption can lose an update.
+var interruptionPhrases = []string{
+	"context canceled", "code = canceled", "request canceled",
+	"context deadline exceeded", "deadline exceeded", "deadlineexceeded", "deadline_exceeded",
+	"i/o timeout", "timeout", "timed out", "timed_out", "timedout", "time limit",
+	"invalid connection", "bad connection", "closed network connection", "lost connection",
+	"connection lost", "connection reset", "connection closed", "conn closed", "forcibly closed",
+	"broken pipe", "unexpected eof", ": eof", "transport is closing", "server sent goaway",
+	"signal: killed", "signal: terminated", "signal: interrupt", // exec.CommandContext
+}
+
+// dialTimeout matches a whole error of package net, so that no other timeout is taken for a dial's.
+var dialTimeout = lazy.Regexp(`dial (tcp|unix)[46]?( \S+)?: (lookup \S+( on \S+)?: (read udp \S+: )?)?(i/o timeout|connect: connection timed out)`)
+
+// interruptionPhrase returns the first of interruptionPhrases that err's text has; "" if none.
+func interruptionPhrase(err error) string {
+	text := dialTimeout().ReplaceAllString(strings.ToLower(fmt.Sprint(err)), "")
+	for _, phrase := range interruptionPhrases {
+		if strings.Contains(text, phrase) {
+			return phrase
+		}
+	}
+	return ""
+}
