@@ -200,8 +200,9 @@ func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
 		pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil))
 		require.NoError(t, err)
 		defer pool.Close()
-		_, err = pool.TryLock(t.Context(), "k")
+		lock, err := pool.TryLock(t.Context(), "k")
 		require.NoError(t, err)
+		defer lock.Unlock(t.Context()) // or Close would wait, and the socket stops the clock
 		require.NoError(t, client.Get(t.Context(), "lock:k").Err())
 
 		require.NoError(t, redlocktest.Start(t, 1).Close()) // must not sleep beside the socket

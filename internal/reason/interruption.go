@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/url"
 	"slices"
@@ -39,7 +38,7 @@ func InterruptionOf(err error) Interruption {
 		errors.As(err, &timeout) && timeout.Timeout(),
 		socket != nil && slices.Contains([]string{"read", "readfrom", "write", "writeto"}, socket.Op):
 		return Certain
-	case request != nil && request.Op != "parse", errors.Is(err, io.EOF), interruptionPhrase(err) != "":
+	case request != nil && request.Op != "parse", interruptionPhrase(err) != "":
 		return Suspected
 	}
 	return NotInterrupted
