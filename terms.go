@@ -50,8 +50,8 @@ func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time
 // longestDefaultGrace limits the grace of a call without WithGrace.
 const longestDefaultGrace = 5 * time.Second
 
-// writeGraceFor returns how long work may go on after the caller's ctx has ended, and how long the
-// keys stay after the work was interrupted; see grace.go.
+// writeGraceFor returns how long work may go on after the caller's ctx has ended, which is also the
+// longest lock delay; see grace.go.
 func (o *lockOptions) writeGraceFor(t *lease.Terms) time.Duration {
 	if o.grace.set {
 		return o.grace.d

@@ -18,10 +18,11 @@ import (
 // but one grace later (see [WithGrace]), and its deadline is later by as much. So a payment
 // finishes although its caller has hung up, and long or hung work still stops.
 //
-// fn is interrupted if it fails with a cancellation or a timeout, or after its ctx has ended. Its
-// last write may then still be under way, so Do returns at once, but others are kept out for one
-// more grace, even if the process exits. This prolongs no lease, and does not apply to read locks,
-// permits, and the errors of a wait for a further lock or of package fencesql.
+// fn is interrupted if it fails with a cancellation, a timeout or a broken connection, or after its
+// ctx has ended. Its last write may then still be under way, so Do returns at once, but the
+// resource stays taken for a [lock delay], even if the process exits. The delay is ten times as long
+// as the lock was held, and at most the grace. If fn's ctx has ended, it is the whole grace. Return
+// [NoPendingWrite] if no write can be under way.
 //
 // The error says whether fn ran:
 //
@@ -36,6 +37,7 @@ import (
 // In [rare cases], such as under a reentrant lock, Do misses a loss since the last renewal. Only a
 // fencing token ([Lock.Fence]) rules out a late write.
 //
+// [lock delay]: https://github.com/redlock/redlock/blob/main/docs/patterns.md#the-lock-delay
 // [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#do
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	return p.do(ctx, []string{resource}, fn, optionsOfCall(opts))
@@ -59,7 +61,8 @@ const firstPause = time.Second
 // releases the lock and returns fn's result. The process then no longer campaigns, so call Lead in
 // a loop, as the example does, or exit. When the caller's ctx ends or [Pool.Shutdown] is called,
 // Lead ends fn's ctx at once, and returns fn's result. fn should return nil if it has stopped in
-// good order: after an error it counts as interrupted, and the next leader waits for a grace.
+// good order: after an error it counts as interrupted, and the next leader waits for a lock
+// delay.
 //
 // If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
 // lock does, so that fn can stop before another process leads. Without [WithGrace], that period is
@@ -130,7 +133,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 
 // Do runs fn under a lock that you already hold, and returns fn's error as Pool.Do does. fn gets
 // the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock.
-// If fn was interrupted, Unlock leaves the resource taken until a grace has passed, as Pool.Do
+// If fn was interrupted, Unlock leaves the resource taken until the lock delay is over, as Pool.Do
 // does. If the lock has already ended, Do returns Err without running fn.
 func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {

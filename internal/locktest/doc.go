@@ -107,15 +107,15 @@
 //   - Close under running work: rivals wait (TestCloseReleasesNothingUnderRunningWork).
 //   - A caller hangs up during COMMIT: no overdraft
 //     (TestACallerWhoHangsUpDuringACommitDoesNotOverdraw).
-//   - Work is interrupted: rivals wait for a grace (TestInterruptedWorkKeepsItsLockForAGrace).
+//   - Work is interrupted: rivals wait for a lock delay (TestTheLockDelayFollowsTheWork).
 //   - An owner freezes inside its transaction: later owners go on within a TTL
 //     (TestLaterOwnersGoOnWithinATTLOfAFreeze).
 //   - The answer to COMMIT is lost: ErrCommitUnknown; the next Tx sees the outcome
 //     (TestTheNextTxSettlesAnUnknownCommit).
 //   - A former owner begins a transaction: ErrStale
 //     (TestAFormerOwnerIsRefusedOnceALaterOneHasRead).
-//   - More calls come than a resource can serve: as many finish as it can
-//     (TestAnOverloadedResourceStillGetsWorkDone).
+//   - More calls come than a resource can serve: those that fit are served in time
+//     (TestABusyResourceServesTheCallsThatFit).
 //   - A leader is cut off: its context ends 5 s before the deadline
 //     (TestALeaderHasTimeToStopBeforeTheNextOneBegins).
 //   - A job's hold is as long as its period: each period runs once

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
@@ -34,6 +33,10 @@ func failsAtItsEnd(err error) workFunc {
 }
 
 func fails(err error) workFunc { return func(context.Context) error { return err } }
+
+func failsAfter(d time.Duration, err error) workFunc {
+	return func(context.Context) error { time.Sleep(d); return err }
+}
 
 var hangs = lasts(time.Hour)
 
@@ -121,25 +124,26 @@ func TestInterruptedWorkKeepsItsLockForAGrace(t *testing.T) {
 			return p.Do(bg, "a", fn)
 		}
 	}
-	settled, limit := reason.Settled{Err: context.Canceled}, WithMaxHold(2*time.Second)
+	timesOut := func(err error) workFunc { return failsAfter(500*time.Millisecond, err) }
+	settled, limit := NoPendingWrite(context.Canceled), WithMaxHold(2*time.Second)
 	rows := map[string]row{
 		"a hang-up":                   {do(hangs), defaultGrace},
 		"an unwrapped error":          {do(failsAtItsEnd(errDriver)), defaultGrace},
-		"a timeout of its own":        {do(fails(fmt.Errorf("commit: %w", context.DeadlineExceeded))), defaultGrace},
-		"a timeout as text":           {do(fails(fmt.Errorf("commit: %v", context.DeadlineExceeded))), defaultGrace},
-		"a cancellation as text":      {do(fails(errors.New("rpc error: code = Canceled desc = context canceled"))), defaultGrace},
-		"a timeout of gRPC":           {do(fails(errors.New("rpc error: code = DeadlineExceeded desc = stream terminated"))), defaultGrace},
-		"a socket's timeout as text":  {do(fails(fmt.Errorf("commit: %v", os.ErrDeadlineExceeded))), defaultGrace},
-		"a socket's timeout":          {do(fails(os.ErrDeadlineExceeded)), defaultGrace},
+		"a timeout of its own":        {do(timesOut(fmt.Errorf("commit: %w", context.DeadlineExceeded))), defaultGrace},
+		"a timeout as text":           {do(timesOut(fmt.Errorf("commit: %v", context.DeadlineExceeded))), defaultGrace},
+		"a cancellation as text":      {do(timesOut(errors.New("rpc error: code = Canceled desc = context canceled"))), defaultGrace},
+		"a timeout of gRPC":           {do(timesOut(errors.New("rpc error: code = DeadlineExceeded desc = stream terminated"))), defaultGrace},
+		"a socket's timeout as text":  {do(timesOut(fmt.Errorf("commit: %v", os.ErrDeadlineExceeded))), defaultGrace},
+		"a socket's timeout":          {do(timesOut(os.ErrDeadlineExceeded)), defaultGrace},
 		"the cause of a hang-up":      {do(func(context.Context) error { time.Sleep(2 * time.Second); return errHungUp }), defaultGrace},
-		"WithRunToCompletion":         {do(fails(context.Canceled), WithRunToCompletion()), defaultGrace},
+		"WithRunToCompletion":         {do(timesOut(context.Canceled), WithRunToCompletion()), defaultGrace},
 		"WithGrace":                   {do(hangs, WithGrace(8*time.Second)), 8 * time.Second},
 		"WithMaxHold":                 {do(hangs, limit), defaultGrace},
 		"a shorter minimum hold":      {do(hangs, WithMinHold(7*time.Second)), defaultGrace},
 		"a longer minimum hold":       {do(hangs, WithMinHold(time.Minute)), time.Minute - time.Second - defaultGrace},
 		"a long lease":                {do(hangs, WithLease(time.Hour)), defaultGrace},
 		"a leader":                    {lead(hangs), defaultGrace},
-		"Lock.Do":                     {under("two keys", fails(context.Canceled)), defaultGrace},
+		"Lock.Do":                     {under("two keys", timesOut(context.Canceled)), defaultGrace},
 		"a Shutdown out of time":      {closing(hangs), defaultGrace},
 		"a transaction, and more":     {do(failsAtItsEnd(errors.Join(settled, errDriver))), defaultGrace},
 		"a further lock's work":       {within(func(ctx context.Context, p *Pool) error { return p.Do(ctx, "b", hangs, limit) }), defaultGrace},
@@ -153,7 +157,7 @@ func TestInterruptedWorkKeepsItsLockForAGrace(t *testing.T) {
 		"no grace":                    {do(hangs, WithGrace(0)), 0},
 		"no grace, at WithMaxHold":    {do(failsAtItsEnd(errDriver), WithGrace(0), WithMaxHold(time.Second/2)), 0},
 		"the end of a lease":          {do(hangs, WithLease(3*time.Second), WithRunToCompletion()), 0},
-		"a read lock":                 {under("reader", fails(context.Canceled)), 0},
+		"a read lock":                 {under("reader", timesOut(context.Canceled)), 0},
 		"a transaction":               {do(failsAtItsEnd(fmt.Errorf("pay: %w", settled))), 0},
 		"a transaction, at its limit": {do(failsAtItsEnd(settled), limit), 0},
 		"a wait for a further lock":   {within(func(ctx context.Context, p *Pool) error { return p.Do(ctx, "busy", nil) }), 0},

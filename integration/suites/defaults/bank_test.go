@@ -86,6 +86,11 @@ func (b *bank) newAccounts(t *testing.T) accounts {
 	return a
 }
 
+func (b *bank) balance(t *testing.T, account string) (balance int64) {
+	require.NoError(t, b.db.QueryRowContext(t.Context(), fmt.Sprintf("SELECT balance FROM accounts WHERE name = '%s'", account)).Scan(&balance))
+	return balance
+}
+
 // audit checks the books, and returns how much the payer has paid.
 func (b *bank) audit(t *testing.T, a accounts) (paid int64) {
 	journalOf := func(account string) (journal int64) {

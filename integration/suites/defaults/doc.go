@@ -12,6 +12,6 @@
 //
 // To add a case, add a row to table_test.go. The calls, the events and the kinds of work that rows
 // combine each have their own file. What does not fit two owners of one resource is in
-// others_test.go. The command's jobs have a table of their own in command_linux_test.go, and servers
-// with Redis's defaults are in stock_test.go.
+// others_test.go, and short timeouts are in timeouts_test.go. The command's jobs have a table of
+// their own in command_linux_test.go, and servers with Redis's defaults are in stock_test.go.
 package defaults

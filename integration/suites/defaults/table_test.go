@@ -24,7 +24,7 @@ type want struct {
 }
 
 // The end of the caller's ctx reaches the function of Do after a grace, and that of Lead at once.
-// Interrupted work keeps its lock for one more grace, unless fencesql makes the next owner wait.
+// Interrupted work causes a lock delay of up to a grace, unless fencesql makes the next owner wait.
 // Work that outlasts Close keeps it for a TTL.
 var table = []row{
 	{slowCommit, nothing, wants{plain: {ok, late}, leader: {ok, late}, fenced: {ok, late}}},
