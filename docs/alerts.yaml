@@ -15,15 +15,14 @@ groups:
           count without (redlock_node) (max_over_time(redlock_node_votes[1m]) == 0 and last_over_time(redlock_node_votes[1m] offset 1m) == 0)
           >= count without (redlock_node) (redlock_node_votes) - redlock_quorum
       - record: redlock:calls_failing
-        # The last release also exports the label outcome, so the sums drop it.
         # Calls have lacked a quorum at seven checks in a row, which span three minutes, and no outage of the nodes explains it.
         # The counter leaves out callers who give up early. They count only if no call gets an answer in time.
         expr: >-
           count_over_time((
           increase(redlock_no_quorum_total[2m]) > 0 or (
-          sum without (redlock_outcome, outcome, redlock_class, error_type) (increase(redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}[2m])) > 0
+          sum without (redlock_outcome, redlock_class, error_type) (increase(redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}[2m])) > 0
           unless
-          sum without (redlock_outcome, outcome, redlock_class) (increase(redlock_acquire_duration_seconds_count{redlock_outcome=~"acquired|held"}[2m])) > 0)
+          sum without (redlock_outcome, redlock_class) (increase(redlock_acquire_duration_seconds_count{redlock_outcome=~"acquired|held"}[2m])) > 0)
           )[3m30s:30s]) >= 7
           unless min_over_time(redlock:lasting_spare_votes[3m]) < 0
 
@@ -90,7 +89,7 @@ groups:
       - alert: RedlockLocksDegraded
         # Under contention, a new lock often lacks a server for a moment. So recent locks do not count.
         expr: >-
-          redlock_degraded > 0 unless redlock_degraded <= sum without (redlock_outcome, outcome, redlock_class)
+          redlock_degraded > 0 unless redlock_degraded <= sum without (redlock_outcome, redlock_class)
           (increase(redlock_acquire_duration_seconds_count{redlock_outcome="acquired"}[2m]))
         for: 5m
         labels: {severity: ticket}

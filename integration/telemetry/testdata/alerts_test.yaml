@@ -83,8 +83,8 @@ tests:
     input_series:
       - {series: 'redlock_degraded{instance="a"}', values: '9x40'}
       - {series: 'redlock_degraded{instance="b"}', values: '9x40'}
-      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired",outcome="acquired"}', values: '0+100x40'}
-      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired",outcome="acquired"}', values: '0+1x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired"}', values: '0+100x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired"}', values: '0+1x40'}
     promql_expr_test:
       - {expr: 'count by (instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{instance="b"}', value: 1}]}
 
@@ -98,10 +98,10 @@ tests:
   - name: the servers are slower than all deadlines of one process, and some of another
     interval: 30s
     input_series:
-      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="no_quorum",outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
-      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired",outcome="acquired"}', values: '7x40'}
-      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="no_quorum",outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
-      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired",outcome="acquired"}', values: '0+9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired"}', values: '7x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired"}', values: '0+9x40'}
     promql_expr_test:
       - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{alertname="RedlockNoQuorum",instance="a"}', value: 1}]}
 
