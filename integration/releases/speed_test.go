@@ -14,21 +14,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// workloads are the flags of testdata/load. With -safe, this checkout's defaults are compared with
-// the options that the release needs to be as safe.
+// workloads are the flags of testdata/load.
 var workloads = []string{
 	"-callers=1",
 	"-callers=8",
 	"-callers=256",
 	"-callers=64 -do",
 	"-first",
-	"-callers=1 -do -ctx=cancel -safe",
-	"-callers=64 -do -ctx=cancel -safe",
-	"-callers=64 -do -ctx=deadline -safe",
-	"-callers=8 -pay -ctx=cancel -safe",
+	"-callers=1 -do -ctx=cancel",
+	"-callers=64 -do -ctx=cancel",
+	"-callers=64 -do -ctx=deadline",
+	"-callers=8 -pay -ctx=cancel",
 	"-held -ctx=cancel",
 	"-held -do -ctx=cancel",
-	"-held -do -ctx=cancel -safe",
 }
 
 // heldTurns is enough for the size of the heap, which hardly varies.
@@ -69,11 +67,7 @@ type load func(b *testing.B, flags []string) float64
 // newLoad prepares a key prefix for one build. Two builds cannot share one, because their formats
 // may differ.
 func newLoad(b *testing.B, nodes []string, r release, prefix string) load {
-	files := []string{"main.go", "held.go", "pay.go"}
-	if strings.Contains(output(b, r.source(b), "go", "doc", "-short", "./fencesql"), "func WithStrict(") {
-		files = append(files, "options.go")
-	}
-	program := r.programIn(b, "examples/payments", "load", files...) // that module has pgx
+	program := r.programIn(b, "examples/payments", "load", "main.go", "held.go", "pay.go") // that module has pgx
 	start(b, nodes, r.command(b), "init", "--yes", "--prefix", prefix).expect(0)
 	return func(b *testing.B, flags []string) (figure float64) {
 		_, err := fmt.Sscan(start(b, nodes, program, append(flags, "-prefix", prefix)...).expect(0), &figure)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/fencesql"
 )
 
 var (
@@ -26,20 +25,10 @@ var (
 	first    = flag.Bool("first", false, "open a new pool for each call")
 	held     = flag.Bool("held", false, "measure the heap")
 	ctxKind  = flag.String("ctx", "background", `or each call has a ctx of its own, with "cancel" or a "deadline"`)
-	safe     = flag.Bool("safe", false, "pass the options that this release needs to keep money right")
-)
-
-// The options of -safe. Only options.go sets them.
-var (
-	lockOptions  []redlock.LockOption
-	storeOptions []fencesql.Option
 )
 
 func main() {
 	flag.Parse()
-	if !*safe {
-		lockOptions, storeOptions = nil, nil
-	}
 	if *first {
 		fmt.Println(perSecond(firstCalls))
 		return
@@ -107,7 +96,7 @@ func underLock(pool *redlock.Pool, resource string, work func(context.Context) e
 	ctx, cancel := callContext()
 	defer cancel()
 	if *byDo {
-		check(pool.Do(ctx, resource, work, lockOptions...))
+		check(pool.Do(ctx, resource, work))
 		return
 	}
 	lock, err := pool.Lock(ctx, resource)

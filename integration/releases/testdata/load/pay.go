@@ -27,11 +27,11 @@ func payments(pool *redlock.Pool) func(account string, n int64) {
 		INSERT INTO entries SELECT name, name, 1e9 FROM generate_series(0, %d) caller,
 			generate_series(0, %d) sub, concat('account:', caller, ':', sub) name`, *callers-1, subaccounts-1))
 	check(err)
-	store, err := fencesql.New(db, fencesql.Postgres, storeOptions...)
+	store, err := fencesql.New(db, fencesql.Postgres)
 	check(err)
 	check(store.CreateTable(context.Background()))
 
-	options := append(lockOptions, redlock.WithMaxWait(2*time.Second), redlock.WithMaxHold(10*time.Second))
+	options := []redlock.LockOption{redlock.WithMaxWait(2 * time.Second), redlock.WithMaxHold(10 * time.Second)}
 	return func(account string, n int64) {
 		ctx, cancel := callContext()
 		defer cancel()
