@@ -6,25 +6,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/redlock/redlock/integration/databases"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
-
-// An edit is an upgrade step of the changelog, as a user applies it to code.
-type edit struct {
-	claim
-	old, new string
-}
-
-// readmeEdits has the steps without which the code in a release's README no longer compiles.
-var readmeEdits = map[string][]edit{
-	"61a43a1c": {{claim: claim{"fencesql.WithStrict", removed}, old: ", fencesql.WithStrict()", new: ""}},
-}
 
 // quorumProgram completes the README's statements that lock on a quorum.
 const quorumProgram = `package main
@@ -85,9 +72,9 @@ func check(err error) {
 	}
 }`
 
-func TestTheLatestReleasesReadmeWorksAfterTheUpgradeSteps(t *testing.T) {
+func TestTheLatestReleasesReadmeStillWorks(t *testing.T) {
 	forReleases(t, release.isLatest, func(t *testing.T, old release) {
-		programs := readmePrograms(t, old).edited(readmeEdits[old.revision])
+		programs := readmePrograms(t, old)
 
 		t.Run("one server", func(t *testing.T) {
 			k := newKeyspaceOf(t, 1, nil)
@@ -116,25 +103,6 @@ func TestTheLatestReleasesReadmeWorksAfterTheUpgradeSteps(t *testing.T) {
 	})
 }
 
-func TestEachEditOfTheReadmeIsNeededAndHasItsUpgradeStep(t *testing.T) {
-	forReleases(t, release.isLatest, func(t *testing.T, old release) {
-		edits := readmeEdits[old.revision]
-		for i, e := range edits {
-			assertSteps(t, old, []breakage{{claim: e.claim}})
-
-			p := readmePrograms(t, old).edited(slices.Concat(edits[:i], edits[i+1:]))
-			var complaints string
-			for _, source := range []string{p.oneServer, p.quorum, p.payment} {
-				if strings.Contains(source, e.old) {
-					_, out := buildSource(t, source)
-					complaints += out
-				}
-			}
-			require.Contains(t, complaints, e.name, "the README compiles without this step")
-		}
-	})
-}
-
 // programs is the Go code of a README, as three whole programs.
 type programs struct{ oneServer, quorum, payment string }
 
@@ -152,34 +120,16 @@ func readmePrograms(t *testing.T, r release) programs {
 	}
 }
 
-func (p programs) edited(edits []edit) programs {
-	for _, e := range edits {
-		for _, source := range []*string{&p.oneServer, &p.quorum, &p.payment} {
-			*source = strings.ReplaceAll(*source, e.old, e.new)
-		}
-	}
-	return p
-}
-
 // runSource runs a program that must succeed. The keyspace's servers replace its list of addresses.
 func (k *keyspace) runSource(t *testing.T, source string, args ...string) result {
 	source = regexp.MustCompile(`\[\]string\{.*?\}`).ReplaceAllLiteralString(source, fmt.Sprintf("%#v", k.URLs()))
 	require.NotContains(t, source, ":6379", "the program would reach a server that is not the test's")
-	program, complaints := buildSource(t, source)
-	require.NotEmpty(t, program, "undo this break, or add its upgrade step to readmeEdits:\n%s", complaints)
-	got := start(t, k.URLs(), program, args...).finish()
-	got.requireCode(t, 0)
-	return got
-}
-
-// buildSource compiles a program with this checkout's library. If that fails, it returns no path,
-// but the compiler's output.
-func buildSource(t *testing.T, source string) (program, complaints string) {
 	dir := t.TempDir()
 	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
 	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, file).CombinedOutput(); err != nil {
-		return "", fmt.Sprintf("%v: %s", err, out)
-	}
-	return program, ""
+	complaints, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, file).CombinedOutput()
+	require.NoError(t, err, "undo this break, or let readmePrograms apply its upgrade step:\n%s", complaints)
+	got := start(t, k.URLs(), program, args...).finish()
+	got.requireCode(t, 0)
+	return got
 }
