@@ -50,15 +50,21 @@ var ErrUnknown = errors.New("the payment may have been booked: repeat it with th
 
 // Retry calls pay up to three times. pay must use the same idempotency key each time.
 func Retry(ctx context.Context, pay func(context.Context) error) error {
-	for attempt := 1; ; attempt++ {
+	pauses := []time.Duration{200 * time.Millisecond, 5 * time.Second} // the last outlasts a lock delay
+	for attempt := 0; ; attempt++ {
 		err := pay(ctx)
 		if err == nil || errors.Is(err, ErrRefused) {
 			return err
 		}
-		if attempt == 3 || ctx.Err() != nil {
-			// Do not wrap err: after ErrHeld, an earlier attempt may have paid.
-			return fmt.Errorf("%w: %v", ErrUnknown, err)
+		// Do not wrap err: after ErrHeld, an earlier attempt may have paid.
+		unknown := fmt.Errorf("%w: %v", ErrUnknown, err)
+		if attempt == len(pauses) || errors.Is(err, redlock.ErrClosed) {
+			return unknown
 		}
-		time.Sleep(rand.N(100 * time.Millisecond << attempt))
+		select {
+		case <-time.After(pauses[attempt] + rand.N(pauses[attempt]/4)):
+		case <-ctx.Done():
+			return unknown
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net/url"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -145,6 +146,7 @@ func TestRetryEndsAndNeverHidesAnAttemptThatMayHavePaid(t *testing.T) {
 		"refused":            {results: []error{redlock.ErrHeld, ErrRefused}, want: ErrRefused},
 		"unknown, then busy": {results: []error{fencesql.ErrCommitUnknown, redlock.ErrHeld, redlock.ErrHeld}, want: ErrUnknown},
 		"the caller is gone": {results: []error{errors.New("connection reset")}, cancelled: true, want: ErrUnknown},
+		"the pool is closed": {results: []error{fencesql.ErrCommitUnknown, redlock.ErrClosed}, want: ErrUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -159,6 +161,46 @@ func TestRetryEndsAndNeverHidesAnAttemptThatMayHavePaid(t *testing.T) {
 				require.NotErrorIs(t, err, redlock.ErrHeld)
 				require.Len(t, c.results, attempts)
 			})
+		})
+	}
+}
+
+func TestRetryOutlastsTheLockDelay(t *testing.T) {
+	for name, wait := range map[string]time.Duration{"with the README's wait": 2 * time.Second, "without a wait": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool, err := redlock.New(redlocktest.Start(t, 3).Clients(), redlock.WithLogger(nil))
+				require.NoError(t, err)
+				defer pool.Close()
+				requests, began := 0, time.Now()
+				require.NoError(t, Retry(t.Context(), func(ctx context.Context) error {
+					return pool.Do(ctx, "account:ann", func(context.Context) error {
+						if requests++; requests > 1 {
+							return nil
+						}
+						time.Sleep(time.Second)
+						return &url.Error{Op: "Post", URL: "/payments", Err: context.DeadlineExceeded}
+					}, redlock.WithMaxWait(wait))
+				}))
+				require.Equal(t, 2, requests)
+				require.Less(t, time.Since(began), 10*time.Second)
+			})
+		})
+	}
+}
+
+func TestRetryEndsWithItsContextDuringAPause(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			began := time.Now()
+			err := Retry(ctx, func(ctx context.Context) error {
+				require.NoError(t, ctx.Err(), "an attempt after the end")
+				return redlock.ErrHeld
+			})
+			require.ErrorIs(t, err, ErrUnknown)
+			require.Equal(t, timeout, time.Since(began))
 		})
 	}
 }
