@@ -56,7 +56,8 @@ func (j Job) billOpenDays(ctx context.Context) error {
 		failure := j.billDay(ctx, day)
 		err = cmp.Or(err, failure)
 	}
-	return err
+	// All writes are fenced, so the next host's transaction waits for one that is still under way.
+	return redlock.NoPendingWrite(err)
 }
 
 // billDay records the day as done once every account has its invoice. An account that is busy or
@@ -75,8 +76,10 @@ func (j Job) billDay(ctx context.Context, day string) error {
 	if err != nil {
 		return err
 	}
-	_, err = j.DB.ExecContext(ctx, `INSERT INTO billed_day VALUES ($1) ON CONFLICT DO NOTHING`, day)
-	return err
+	return j.Store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO billed_day VALUES ($1) ON CONFLICT DO NOTHING`, day)
+		return err
+	})
 }
 
 // charge is idempotent: the fee is committed together with the invoice, which exists only once. It

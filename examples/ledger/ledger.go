@@ -158,7 +158,9 @@ func (l *Ledger) SendPayouts(caller context.Context, send func(context.Context, 
 		if more := len(failed) - 5; more > 0 {
 			failed = append(failed[more:], fmt.Errorf("%d more payouts have failed", more))
 		}
-		return errors.Join(append(failed, err, ctx.Err(), caller.Err())...)
+		// A stop between payouts leaves no write under way. A failed send may, so it is unmarked.
+		stopped := redlock.NoPendingWrite(errors.Join(ctx.Err(), caller.Err()))
+		return errors.Join(append(failed, err, stopped)...)
 	}, redlock.WithMaxWait(0), redlock.WithMaxHold(90*time.Second))
 }
 

@@ -82,6 +82,27 @@ func TestAnotherHostFinishesANightThatWasCutShort(t *testing.T) {
 	}
 }
 
+func TestAHostThatStopsLeavesNoLockDelay(t *testing.T) {
+	s := newSite(t)
+	blocker, err := s.db.Begin()
+	require.NoError(t, err)
+	defer blocker.Rollback()
+	_, err = blocker.Exec("UPDATE account SET fee = fee WHERE id = 'a5'")
+	require.NoError(t, err)
+	pool, err := s.openPool()
+	require.NoError(t, err)
+	defer pool.Close()
+	require.NoError(t, pool.Ready(t.Context()))
+
+	host := s.startHost()
+	s.await("the charge of a5 is under way",
+		"SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'")
+	require.NoError(t, host.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, host.Wait())
+	_, err = pool.TryLock(t.Context(), "billing")
+	require.NoError(t, err)
+}
+
 func TestABusyAccountDelaysOnlyItself(t *testing.T) {
 	s := newSite(t)
 	pool, err := s.openPool()

@@ -172,6 +172,31 @@ func TestNoPayoutIsSentAfterTheContextHasEnded(t *testing.T) {
 	})
 }
 
+func TestStoppedPayoutsKeepTheLockOnlyForASendUnderWay(t *testing.T) {
+	for name, c := range map[string]struct {
+		first answer
+		want  error // of the next process
+	}{
+		"all were paid":            {first: fail(nil)},
+		"an earlier one timed out": {first: hang, want: redlock.ErrHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPayouts(t, ledger.Schema, payoutCase{good: 5, latency: 80 * time.Millisecond, answer: once(c.first)}, func(r *payoutRun) {
+				ctx, stop := context.WithCancel(r.t.Context())
+				defer stop()
+				err := r.newLedger().SendPayouts(ctx, func(ctx context.Context, payout ledger.Transfer) error {
+					if r.asked == 1 {
+						stop()
+					}
+					return r.send(ctx, payout)
+				})
+				require.ErrorIs(r.t, err, context.Canceled)
+				require.ErrorIs(r.t, r.newLedger().SendPayouts(r.t.Context(), r.send), c.want)
+			})
+		})
+	}
+}
+
 // releasedSchema is ledger.Schema of the release 8b89d03.
 const releasedSchema = `
 CREATE TABLE account (id TEXT PRIMARY KEY, cents BIGINT NOT NULL CHECK (cents >= 0));
