@@ -16,7 +16,7 @@ type Pages struct {
 	Cache redis.Cmdable
 	// Render builds a page, and writes nothing.
 	Render func(ctx context.Context, name string) (string, error)
-	// Timeout limits a rebuild. Below half of a request's time, it leaves time for a second one.
+	// Timeout limits Render. Below half of a request's time, it leaves time for a second rebuild.
 	Timeout time.Duration
 }
 
@@ -55,13 +55,13 @@ func (p Pages) Get(ctx context.Context, name string) (string, error) {
 // rebuild renders and stores a page, unless another caller has just done so. It fails only before
 // its write.
 func (p Pages) rebuild(ctx context.Context, name string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
-	defer cancel()
 	page, err := p.Cache.Get(ctx, "page:"+name).Result()
 	if !errors.Is(err, redis.Nil) {
 		return page, err
 	}
-	if page, err = p.Render(ctx, name); err != nil {
+	render, cancel := context.WithTimeout(ctx, p.Timeout) // not for Set: keep a page that is done
+	defer cancel()
+	if page, err = p.Render(render, name); err != nil {
 		return "", err
 	}
 	// If this write lands late, it only replaces the page with a slightly older one.

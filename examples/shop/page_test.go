@@ -53,8 +53,8 @@ func TestACrowdCausesOneRebuild(t *testing.T) {
 	onInstances(t, func(t *testing.T, pools []*redlock.Pool) {
 		s, began := newSite(t, pools, renders), time.Now()
 		inTime, _ := crowd.run(t, s.read)
-		t.Log("the last reader is served after", time.Since(began))
 		require.Equal(t, crowd.requests, inTime)
+		require.Less(t, time.Since(began), renderTime*3/2, "the readers have passed one by one")
 		require.EqualValues(t, 1, s.rebuilds.Load())
 	})
 }
@@ -69,9 +69,7 @@ func TestAFailedRebuildFailsOnlyItsCaller(t *testing.T) {
 					}
 					return renders(ctx, rebuild)
 				})
-				began := time.Now()
 				_, failures := load{requests: 300, every: 500 * time.Microsecond, timeout: time.Second}.run(t, s.read)
-				t.Log("the last reader is served after", time.Since(began))
 				require.Equal(t, 1, len(failures))
 				require.ErrorContains(t, failures[0], "no database")
 				require.EqualValues(t, 2, s.rebuilds.Load())
@@ -110,6 +108,15 @@ func TestARebuildLooksAtTheCacheFirst(t *testing.T) {
 		time.AfterFunc(100*time.Microsecond, func() { s.cache.Set("page:kettles", "all about kettles", time.Minute) })
 		require.NoError(t, s.read(t.Context(), 0))
 		require.Zero(t, s.rebuilds.Load())
+	})
+}
+
+func TestAPageThatIsDoneAtItsTimeoutIsCached(t *testing.T) {
+	onInstances(t, func(t *testing.T, pools []*redlock.Pool) {
+		s := newSite(t, pools, func(ctx context.Context, _ int64) error { <-ctx.Done(); return nil })
+		require.NoError(t, s.read(t.Context(), 0))
+		require.NoError(t, s.read(t.Context(), 1))
+		require.EqualValues(t, 1, s.rebuilds.Load())
 	})
 }
 
