@@ -173,6 +173,9 @@ func TestADeployFailsNoRequestOfOtherInstances(t *testing.T) {
 			return err
 		})
 		deploy.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.NoError(t, pools[1].Shutdown(ctx), "a request has left a lock behind")
 		require.EqualValues(t, 1, s.rebuilds.Load())
 	})
 }
