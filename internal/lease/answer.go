@@ -45,10 +45,11 @@ func (r *Round) Answered(v *Reply) Effects {
 	}
 
 	// 2. Apply the answer to the deadline, the evidence of a loss, and the verdict.
+	wasRefilled := r.findsRefill(v.Node) // before record counts a grant as the node's confirmation
 	if r.Op.MayCreate() {
 		r.record(v)
 	}
-	r.weigh(v)
+	r.weigh(v, wasRefilled)
 	r.outstanding--
 	e := r.count(v.Node, v.Answer)
 	if loss := r.unclaimedLoss(); loss != nil && a.phase == held {

@@ -31,7 +31,8 @@ type longKeys struct {
 	unlocking bool  // the hold began with an Unlock whose round has no verdict yet
 	stopping  int32 // functions that must stop in good order to call the hold off, see keepPastMaxHold
 
-	resizing *resizing // nil before ExtendFor
+	workConfirmedAt clock.Mono // proof.confirmedAt at the Unlock that began the hold
+	resizing        *resizing  // nil before ExtendFor
 }
 
 // holdState is the progress of the rest of a minimum hold. The hold "begins" when the last handle

@@ -141,15 +141,12 @@ func (loss *Loss) Err() error {
 // Answers count even after the round is decided. A renewal sets missing keys again, so no later
 // round would see what this one has seen, and the caller would never learn that its work was
 // unprotected.
-func (r *Round) weigh(v *Reply) {
-	p, lacks := &r.Acquisition.proof, v.Absent
-	if v.Kind == protocol.Refilled {
+func (r *Round) weigh(v *Reply, wasRefilled bool) {
+	p, lacks := &r.Acquisition.proof, v.Absent || wasRefilled
+	if v.Kind == protocol.Refilled && r.Op != protocol.Hold { // the work is over by then
 		p.refilledAt = max(p.refilledAt, r.start.Mono)
 	}
-	switch r.kind {
-	case unlocking: // keys that were set again count as lacking until a majority confirms anew
-		lacks = lacks || p.grants[v.Node].keys == keysRefilled && p.confirmedAt.Mono < p.refilledAt
-	case renewing:
+	if r.kind == renewing {
 		lacks = lacks || v.Kind == protocol.Denied || v.Kind == protocol.Refilled
 	}
 	if lacks && r.mustFindKeys(v.Node, r.Acquisition.env.Clock.Now()) {
@@ -161,6 +158,16 @@ func (r *Round) weigh(v *Reply) {
 	if r.kind == renewing {
 		r.noteLoss()
 	}
+}
+
+// findsRefill returns whether the round is that of an Unlock, and a renewal has set the keys on
+// node i again. Such keys count as lacking, unless a majority has confirmed the lock since. The
+// round of a minimum hold is no such confirmation, because it counts the refilled keys.
+func (r *Round) findsRefill(i int) bool {
+	p := &r.Acquisition.proof
+	isUnconfirmed := r.kind == unlocking && p.confirmedAt.Mono < p.refilledAt ||
+		r.endsWork && p.long.workConfirmedAt < p.refilledAt
+	return isUnconfirmed && p.grants[i].keys == keysRefilled
 }
 
 // mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is
@@ -220,17 +227,21 @@ func (r *Round) unclaimedLoss() *Loss {
 	return r.Acquisition.seenLoss
 }
 
-// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was
-// lost, and records any loss in the unlocking handle. Unlock must not return nil while pending
-// answers could still show that the work was unprotected.
+// judgeUnlock returns whether the round of an Unlock, which is a release or begins a minimum hold,
+// has enough answers to tell if the lock was lost. Unlock must not return nil while pending answers
+// could still show that the work was unprotected. A release records the loss in the unlocking
+// handle; for a hold, FinishHold does that.
 func (r *Round) judgeUnlock() bool {
 	a, refilled := r.Acquisition, 0
 	if r.noteLoss(); a.seenLoss != nil {
-		a.outcome.unlocker.loss = a.seenLoss
+		if r.kind == unlocking {
+			a.outcome.unlocker.loss = a.seenLoss
+		}
 		return true
 	}
 	for i := range a.proof.grants {
-		if a.proof.grants[i].keys == keysRefilled && r.votes[i].Cast {
+		// The round's own refills are in its tally already.
+		if b := &r.votes[i]; a.proof.grants[i].keys == keysRefilled && b.Cast && b.Kind != protocol.Refilled {
 			refilled++
 		}
 	}

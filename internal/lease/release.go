@@ -28,6 +28,7 @@ func (h *Handle) Unlock(cause error) (Effects, error) {
 		r := newHoldRound(a)
 		if left {
 			r.endsWork, a.proof.long.unlocking = true, true
+			a.proof.long.workConfirmedAt = a.proof.confirmedAt.Mono
 		}
 		return Effects{Send: r.forCaller()}, nil
 	case left && a.phase == held && a.handles == nil:

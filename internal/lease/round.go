@@ -237,7 +237,7 @@ func (r *Round) cast(i int, v protocol.Answer) {
 func (r *Round) conclude() Effects {
 	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {
-	case r.kind == unlocking && !r.judgeUnlock():
+	case (r.kind == unlocking || r.endsWork) && !r.judgeUnlock():
 		// The pending answers may still show that the lock was lost.
 	case v == Undecided && !r.limited && t.granted+t.denied >= t.need && r.isSplitTry():
 		// The first K answers show a split vote, so wait only a quarter longer for the other nodes.
