@@ -162,8 +162,8 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	var h *hold
 	k.works = k.works || k.method == byDo || k.method == byLead
 	under := func(work context.Context, l *redlock.Lock) {
-		answered(true)
 		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, called: called, caller: ctx, work: work}
+		answered(h)
 		if outerLost {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
 		}
@@ -174,6 +174,8 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		began = c.w.now()
 	}
 	fn := func(ctx context.Context) error {
+		pool.running.Add(1)
+		defer pool.running.Add(-1)
 		under(ctx, redlock.FromContext(ctx))
 		return h.failure
 	}
@@ -217,7 +219,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		check.freed(claim, h, err)
 		return nil
 	}
-	answered(false)
+	answered(nil)
 	c.w.stats.failed()
 	check.gaveUp(ctx, c, k, began, err)
 	c.w.logf("%s did not get %v by %s, asked at %v: %v", c.name, k.names, k.method, began, err)

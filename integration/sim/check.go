@@ -41,11 +41,14 @@ const (
 	ruleWaits    = "waits for what is free"
 	ruleTwice    = "a handover that worked twice"
 	ruleOrder    = "served before one that came earlier"
+	ruleLate     = "a late call is served before one that has time"
+	ruleHungUp   = "a lock for a call whose ctx had ended"
 	ruleCovered  = "keys end before their owner"
 	ruleHidden   = "hidden loss"
 	ruleNested   = "nested in a lost lock"
 	ruleBegun    = "work was done, but the error denies it"
 	ruleClose    = "pool does not close"
+	ruleShutdown = "Shutdown returns nil under running work"
 	ruleSpent    = "a spent handoff works"
 	ruleUsed     = "a used handoff is not spent"
 	ruleLimit    = "a handoff outlives its limit"
@@ -81,7 +84,7 @@ type checker struct {
 	wrote map[string]*hold // by resource: the latest owner that was no reader
 	reads map[string]bool  // the tokens of readers
 	// kepts says until when nodes may have tokens without a handle: handoffs, minimum holds and
-	// the graces of interrupted work.
+	// lock delays.
 	kepts map[string]time.Duration
 	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
 	// differ.

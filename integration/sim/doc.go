@@ -48,12 +48,23 @@
 // # Interrupted work
 //
 // A function under Do, Lead or Lock.Do may end with a write (writes.go). If the write's ctx ends
-// first, the function returns that ctx's error, and the write lands up to a grace later. Until then
-// the work counts as an owner, whatever becomes of its process or the nodes. So does work under
-// Lock that Close has told to stop, until it returns or its deadline passes.
+// first, the function fails: with that ctx's error, a broken connection, a timeout that only the
+// text shows, a failed dial, or an error marked by NoPendingWrite. The simulator computes the lock
+// delay that the documentation promises for that failure, and the write lands anywhere within it.
+// Until then the work counts as an owner, whatever becomes of its process or the nodes. So does
+// work under Lock that Close has told to stop, until it returns or its deadline passes. Some work
+// fails so soon that its lock delay is shorter than a round trip.
 //
 // Where every request is answered, a lock's keys must be gone when its call returns, or end with
-// its minimum hold, or one grace after interrupted work (freed.go).
+// its minimum hold or its lock delay (freed.go). When Shutdown returns nil, no function may still
+// run, even if its lock is lost.
+//
+// # Order
+//
+// In the class calm, fair calls keep their order even when they are late, that is, in the last
+// quarter of their time (order.go). Among one pool's calls for a single write lock, a call that is
+// not late is passed neither by a later call nor by a late one. In every class, a call gets no lock
+// that the nodes granted only after its ctx had ended.
 //
 // # Refusals and recovery
 //
@@ -86,6 +97,9 @@
 // minimum and maximum holds and its WithMaxWait may end a tick early, and its leases two. It may
 // lose a lock whose grace begins within three ticks of its renewal. The place of its fair calls is
 // less exact by a tick.
+//
+// The order within a pool is not checked for readers, permits, calls for several resources, polling
+// pools, and calls that have reached WithMaxWait.
 //
 // An empty server to which another node's name has moved may bridge that node's locks. No client
 // can tell it from a restart, see docs/internals/rare-cases.md#names-that-move.

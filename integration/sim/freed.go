@@ -9,26 +9,30 @@ import (
 )
 
 // These checks are about how long a resource stays taken after its call has returned: for a
-// minimum hold, for one grace after interrupted work, and for no other reason.
+// minimum hold, for the lock delay after interrupted work, and for no other reason.
 
 // stopped notes that h's function is about to return, and for how long that may keep its lock.
 func (k *checker) stopped(h *hold) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !h.keepsGrace() {
+	if !h.hasLockDelay() {
 		return
 	}
-	from, isInterrupted := k.w.now(), h.failure != nil && (isCtxError(h.failure) || h.work.Err() != nil)
-	if lost, ok := errors.AsType[*redlock.LostError](h.Err()); ok && lost.Reason == redlock.LossMaxHold {
-		// Its grace has begun by then. Stopping in good order calls that off, unless the lock was
-		// to be kept anyway.
-		from += time.Until(lost.Deadline)
-		isInterrupted = isInterrupted || h.root.freeAt > from
+	lost, isLost := errors.AsType[*redlock.LostError](h.Err())
+	from := k.w.now()
+	delay := h.lockDelay(from - k.firstGrant(h.root) + h.c.machine.ticks.Tick)
+	if isLost && lost.Reason == redlock.LossMaxHold {
+		// Its lock delay has begun by then. Stopping in good order calls that off, unless the lock
+		// was to be kept anyway.
+		if from += time.Until(lost.Deadline); h.root.freeAt > from {
+			delay = h.graceOfWork()
+		}
 	}
-	if !isInterrupted {
+	if delay == 0 {
 		return
 	}
-	until := from + h.graceOfWork()
+	h.root.longestDelay = max(h.root.longestDelay, delay)
+	until := from + delay
 	if h.root.lease > 0 {
 		until = min(until, k.w.now()+max(time.Until(h.ValidUntil()), h.leaseLeft()))
 	}
@@ -67,15 +71,15 @@ func (k *checker) freed(c *claim, h *hold, err error) {
 }
 
 // endsInTime checks that a majority has dropped h's keys, or will by the end of its minimum hold or
-// grace. k.mu must be held.
+// lock delay. k.mu must be held.
 func (k *checker) endsInTime(h *hold) {
-	if k.w.ctx.Err() != nil || h.c.gone() || h.mayOutlivePool() || k.tampered[h.Token()] != untouched {
+	if k.w.ctx.Err() != nil || h.c.gone() || h.pool.isClosed() || k.tampered[h.Token()] != untouched {
 		return
 	}
 	var allowed time.Duration
 	if root := h.root; root.freeAt > 0 {
 		// The keys get a drift allowance, and count from the arrival of their request.
-		drift := max(root.minHold, root.graceOfWork()) / 50
+		drift := max(root.minHold, root.longestDelay) / 50
 		allowed = max(0, root.freeAt-k.w.now()) + drift + 4*k.w.plan.Delay + 4*time.Millisecond + 2*h.c.machine.ticks.Tick
 	}
 	for _, r := range h.resources {
@@ -90,10 +94,4 @@ func (k *checker) endsInTime(h *hold) {
 			return
 		}
 	}
-}
-
-// mayOutlivePool returns whether h's pool may have closed before h was given back. Shutdown does not
-// wait for a lost lock beyond its deadline, so nothing may be left to call off its grace.
-func (h *hold) mayOutlivePool() bool {
-	return h.pool.isClosed() || h.pool.refuses.ago() >= 0 && errors.Is(h.Err(), redlock.ErrLost)
 }

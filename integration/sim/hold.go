@@ -25,6 +25,8 @@ type hold struct {
 	caller  context.Context // of its call
 	work    context.Context // of its function; nil if none runs
 	failure error           // what its function returns
+	// driverError is the failure if the ctx of a write ends; nil: that ctx's error.
+	driverError error
 
 	// Set by checker.took, then read-only.
 	root      *hold // the outermost handle of its lock: nested handles are one owner
@@ -35,12 +37,13 @@ type hold struct {
 	missed    int64 // how much time the machine's clocks had missed by then
 
 	// Guarded by the checker's mutex.
-	deadline  time.Duration // the latest that the handle has shown, by its machine's clock
-	keepUntil time.Duration // the end of its minimum hold, by the same clock
-	onceUntil time.Duration // the end of its WithOnce, by the same clock
-	lands     time.Duration // when its interrupted write lands, by the same clock; 0: it has none
-	freeAt    time.Duration // the latest end of its minimum hold or grace; 0: it has neither
-	ended     bool          // its caller is done with it, or its process is gone
+	deadline     time.Duration // the latest that the handle has shown, by its machine's clock
+	keepUntil    time.Duration // the end of its minimum hold, by the same clock
+	onceUntil    time.Duration // the end of its WithOnce, by the same clock
+	lands        time.Duration // when its interrupted write lands, by the same clock; 0: it has none
+	freeAt       time.Duration // the latest end of its minimum hold or lock delay; 0: it has neither
+	longestDelay time.Duration // of the lock delays that its functions may have caused
+	ended        bool          // its caller is done with it, or its process is gone
 	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the
 	// handle.
 	handsOff  bool

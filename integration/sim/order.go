@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // deadHolder leaves a lock to expire, so no release tells the waiters whose turn it is.
@@ -22,7 +24,7 @@ var deadHolder = fault{"holder died", 1, func(x *nemesis) bool {
 	}) == nil
 }}
 
-// blur returns how exact the place of a fair call is that begins now, by a clock without ticks:
+// blur returns how exact the place of a call is that begins now, by a clock without ticks:
 // two round trips, and those that a new pool takes to connect.
 func (c *client) blur() time.Duration {
 	trips := time.Duration(2)
@@ -38,8 +40,8 @@ func (w *waiting) precedes(other *waiting) bool {
 	return other.began-w.began > w.blur+w.c.machine.ticks.Tick+other.c.machine.ticks.Tick
 }
 
-// inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu
-// must be held.
+// inOrder checks that a fair call did not get its lock before a fair rival that came earlier,
+// however little time that one has left. k.mu must be held.
 func (k *checker) inOrder(w *waiting) {
 	if k.w.plan.Class != calm || !w.fair {
 		return
@@ -49,6 +51,51 @@ func (k *checker) inOrder(w *waiting) {
 			k.violate(ruleOrder, "%v before %v", w, other)
 			return
 		}
+	}
+}
+
+// inLine checks the order of a pool's calls for one resource. A call that is not late is passed
+// neither by a later call, nor by one that was late when its acquire was sent. k.mu must be held.
+func (k *checker) inLine(w *waiting, h *hold) {
+	if k.w.plan.Class != calm || !w.linesUp || w.leaves() { // after WithMaxWait, it asks as TryLock does
+		return
+	}
+	asked := k.firstGrant(h) - w.blur // at the earliest
+	ticks := 2 * w.c.machine.ticks.Tick
+	for other := range k.calls {
+		switch {
+		case other.c != w.c || !other.linesUp || !other.meets(w) || other.leaves():
+		case other.lateAt() <= k.w.now()+ticks:
+		case other.began < w.began:
+			k.violate(ruleOrder, "%v before %v", w, other)
+			return
+		case max(other.began+other.blur, w.lateAt()+ticks) < asked:
+			k.violate(ruleLate, "%v, late since %v, before %v", w, w.lateAt(), other)
+			return
+		}
+	}
+}
+
+// longestLate is for how long a call is late at most.
+const longestLate = 5 * time.Second
+
+// lateAt returns from when on an unfair call is late: for the last quarter of its ctx's time.
+func (w *waiting) lateAt() time.Duration {
+	deadline, ok := w.ctx.Deadline()
+	if !ok || w.fair {
+		return clock.Forever
+	}
+	ends := w.c.w.now() + time.Until(deadline)
+	return ends - min((ends-w.began)/4, longestLate)
+}
+
+// stillWanted checks that a call has got no lock that the nodes granted only after its ctx had
+// ended. Its acquire was then sent too late, or the call has outlived its ctx, as it may only in a
+// process that stands still. k.mu must be held.
+func (k *checker) stillWanted(w *waiting, h *hold) {
+	ended := k.w.now() - w.hungUp.ago()
+	if granted := k.firstGrant(h); granted > ended && k.since(h) < ended {
+		k.violate(ruleHungUp, "%v: its ctx ended at %v, and the first grant was at %v", w, ended, granted)
 	}
 }
 

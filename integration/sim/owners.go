@@ -87,7 +87,7 @@ func (h *hold) atLeast(d time.Duration) time.Duration {
 
 // firstGrant returns when the first node granted a lock.
 func (k *checker) firstGrant(h *hold) time.Duration {
-	granted := h.got
+	granted := cmp.Or(h.got, k.w.now())
 	for _, n := range k.w.nodes {
 		granted = min(granted, cmp.Or(n.votes.said(h.Token()).first, granted))
 	}

@@ -40,14 +40,14 @@ const searchTrips = 1 + 2*time.Duration(permit.Brief)
 
 // asksForPermit is asks for each permit of a semaphore: none of them may stay free while the call
 // waits.
-func (k *checker) asksForPermit(ctx context.Context, c *client, what call) (answered func(got bool)) {
-	var each []func(bool)
+func (k *checker) asksForPermit(ctx context.Context, c *client, what call) (answered func(got *hold)) {
+	var each []func(*hold)
 	for i := range what.permits {
 		one := what
 		one.names, one.fair = []string{permit.Name(what.names[0], i)}, false
 		each = append(each, k.asks(ctx, c, one))
 	}
-	return func(got bool) {
+	return func(got *hold) {
 		for _, answered := range each {
 			answered(got)
 		}

@@ -100,6 +100,9 @@ func drawPlan(seed uint64) plan {
 	if seed >= clusterSeeds {
 		return clusterPlan(seed, r)
 	}
+	if seed%51 == 5 {
+		return busyScenarios[seed/51%uint64(len(busyScenarios))].plan(seed, r)
+	}
 	p := plan{Seed: seed}
 	p.Class = pick(r, []class{calm, minority, minority, storm, storm, storm, storm, isolation, isolation, isolation, clocks, amnesia, amnesia, amnesia, amnesia, alone,
 		operator, operator})

@@ -21,12 +21,13 @@ type pool struct {
 	c     *client
 	label string // in its tokens and in the queues
 
-	answered    moment      // a call has last got its answer
-	refuses     moment      // Close or Shutdown is called
-	closes      moment      // from then on it may end its locks
-	closed      moment      // that call has returned
-	unconfirmed atomic.Bool // ... with releases unconfirmed: keys may stay until they expire
-	sawClock    moment      // it has last reported a wrong clock
+	answered    moment       // a call has last got its answer
+	refuses     moment       // Close or Shutdown is called
+	closes      moment       // from then on it may end its locks
+	closed      moment       // that call has returned
+	unconfirmed atomic.Bool  // ... with releases unconfirmed: keys may stay until they expire
+	sawClock    moment       // it has last reported a wrong clock
+	running     atomic.Int64 // functions under its locks
 }
 
 // moment is a point in virtual time. The zero moment never comes.
@@ -156,7 +157,9 @@ func (p *pool) end(grace time.Duration) {
 	if grace > 0 {
 		ctx, cancel := context.WithTimeout(always, grace)
 		defer cancel()
-		err = p.Shutdown(ctx)
+		if err = p.Shutdown(ctx); err == nil && p.running.Load() > 0 && w.ctx.Err() == nil {
+			w.check.report(ruleShutdown, "%s still runs %d functions", p.c.name, p.running.Load())
+		}
 	} else {
 		err = p.Close()
 	}

@@ -16,11 +16,11 @@ var variants = map[class]int{
 	"long-lease-ends-early": 16, "min-hold": 20, "resized-lease": 48, "late-replicas": 8,
 	"replayed-nonce": 12, "abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
 	"forgotten-option": 8, "write-at-hang-up": 12, "write-times-out": 8, "write-at-close": 8, "write-at-max-hold": 8, "write-in-outage": 12,
-	"close-under-lock": 8,
+	"close-under-lock": 8, "short-failures": 4, "late-calls": 4,
 }
 
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
-	for _, s := range slices.Concat(scenarios, tickScenarios, clusterScenarios) {
+	for _, s := range slices.Concat(scenarios, tickScenarios, busyScenarios, clusterScenarios) {
 		t.Run(string(s.name), func(t *testing.T) { requireNoViolation(t, s, max(2, variants[s.name])) })
 	}
 }

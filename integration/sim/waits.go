@@ -21,6 +21,8 @@ type waiting struct {
 	began     time.Duration
 	limit     time.Duration // of the wait; 0: none
 	aside     bool          // a job with so short a wait tries first, and may pause outside the queue
+	linesUp   bool          // its pool orders it among its other calls for the one resource
+	hungUp    moment        // its ctx has ended
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 	// detours is the most calls for several resources that have competed with it since the time in
 	// free.
@@ -34,16 +36,17 @@ func (w *waiting) String() string {
 	return fmt.Sprintf("%s for %v (asked %v, reads %v, fair %v)", w.c.name, w.resources, w.began, w.reads, w.fair)
 }
 
-// asks notes that a call begins. Call answered when it has its lock or has given up; only the first
-// time counts.
-func (k *checker) asks(ctx context.Context, c *client, what call) (answered func(got bool)) {
+// asks notes that a call begins. Call answered when it has its lock, or with nil when it has given
+// up; only the first time counts.
+func (k *checker) asks(ctx context.Context, c *client, what call) (answered func(got *hold)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.calls.Add(1)
 	w := &waiting{ctx: ctx, c: c, resources: slices.Compact(slices.Sorted(slices.Values(what.names))), fair: what.fair, reads: what.reads,
 		began: k.w.now(), limit: what.waitLimit()}
 	w.aside = w.limit > 0 && w.limit <= what.endingTime()
-	if w.fair && k.w.plan.Class == calm {
+	w.linesUp = len(w.resources) == 1 && !what.reads && what.permits == 0 && !w.aside && !c.polls()
+	if k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
 	if what.permits > 1 {
@@ -54,13 +57,23 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 		k.calls[w] = true
 	}
 	var once sync.Once
-	return func(got bool) {
+	stop := context.AfterFunc(ctx, func() { w.hungUp.in(0) })
+	return func(got *hold) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		once.Do(func() { c.calls.Add(-1); c.pool.Load().answered.in(0); k.brief(what, w) })
+		once.Do(func() {
+			stop()
+			c.calls.Add(-1)
+			c.pool.Load().answered.in(0)
+			k.brief(what, w)
+			if got != nil {
+				k.stillWanted(w, got)
+			}
+		})
 		waited := k.calls[w]
-		if delete(k.calls, w); waited && got {
+		if delete(k.calls, w); waited && got != nil {
 			k.inOrder(w)
+			k.inLine(w, got)
 		}
 	}
 }
@@ -127,8 +140,8 @@ func (k *checker) patient() {
 }
 
 // expiresUnannounced returns whether a resource's last owner, or one of its last readers, has left
-// a minimum hold or a grace behind, and ended its pool. Then no release wakes the waiting calls,
-// and the hold has shortened the expiry that their denials showed. k.mu must be held.
+// a minimum hold or a lock delay behind, and ended its pool. Then no release wakes the waiting
+// calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
 func (k *checker) expiresUnannounced(resource string) bool {
 	writer := k.wrote[resource]
 	return slices.ContainsFunc(k.staying, func(h *hold) bool {

@@ -14,7 +14,8 @@ import (
 // longestGrace is the longest default grace.
 const longestGrace = 5 * time.Second
 
-// graceOfWork returns the grace that follows the end of the caller's ctx, and interrupted work.
+// graceOfWork returns the grace that follows the end of the caller's ctx. It is also the longest
+// lock delay.
 func (h *hold) graceOfWork() time.Duration {
 	if t := h.root.terms; t.grace > 0 || t.graceless {
 		return t.grace

@@ -50,7 +50,14 @@ func (c *client) contend(r *rand.Rand) {
 	}
 	ctx, cancel := context.WithTimeout(c.w.ctx, between(r, p.NodeTimeout/4, 2*p.TTL))
 	defer cancel()
+	if r.IntN(64) == 0 {
+		cancel()
+	}
 	_ = c.with(ctx, p.drawCall(r, names), func(h *hold) {
+		if h.works && r.IntN(8) == 0 {
+			c.failAtOnce(r, h)
+			return
+		}
 		if r.IntN(4) == 0 { // the caller hangs up
 			defer time.AfterFunc(between(r, 0, pick(r, []time.Duration{p.Retry, p.TTL})), cancel).Stop()
 		}
@@ -65,7 +72,7 @@ func (c *client) uncontended(r *rand.Rand, own string) {
 	k.method, k.minHold = byTry, 0 // the next call must find it free
 	var held *hold
 	err := c.with(always, k, func(h *hold) { held = h; c.use(r, h) })
-	if held != nil && k.maxHold > 0 && held.keepsGrace() && held.isLost() { // and not within a grace
+	if held != nil && k.maxHold > 0 && held.hasLockDelay() && held.isLost() { // and not in a lock delay
 		sleep(c.w.ctx, held.graceOfWork()+p.NodeTimeout)
 	}
 	if err != nil && p.available() && began > max(c.w.warmUp(), c.w.recovered()) {

@@ -1,9 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -12,8 +16,17 @@ import (
 // A write that is interrupted may still reach its store. Its work counts as an owner until then, as
 // far as the library promises that: see checker.sent.
 
-// errDeclined is the error of work that fails by itself, and leaves nothing under way.
-var errDeclined = errors.New("the payment is declined")
+// The errors of work, beside those of a ctx.
+var (
+	errDeclined = errors.New("the payment is declined") // it leaves nothing under way
+	errTimedOut = errors.New("the request timed out")   // only its text shows an interruption
+	errReset    = &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
+	errDial     = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	errLookup   = redlock.NoPendingWrite(context.DeadlineExceeded)
+)
+
+// driverErrors are what a driver makes of the end of a request's ctx; nil: that ctx's error.
+var driverErrors = []error{nil, nil, nil, errTimedOut, errTimedOut, errReset, errDial, errLookup}
 
 // conclude sometimes ends a function of Do or Lead with a write, or with an error. The write has
 // the function's ctx, a timeout of its own, or the caller's ctx.
@@ -23,6 +36,7 @@ func (c *client) conclude(r *rand.Rand, h *hold) {
 	}
 	p := c.w.plan
 	takes, lag := between(r, 0, pick(r, []time.Duration{2 * p.Retry, p.TTL / 2, 2 * p.TTL})), r.Float64()
+	h.driverError = pick(r, driverErrors)
 	switch r.IntN(12) {
 	case 0, 1:
 		c.write(h.work, h, takes, lag)
@@ -37,14 +51,22 @@ func (c *client) conclude(r *rand.Rand, h *hold) {
 	}
 }
 
-// write sends a write, and waits for its answer. If ctx ends first, the work fails with ctx's
-// error, and the write lands later all the same: by the fraction lag of the longest safe delay.
+// failAtOnce ends a function with an error whose lock delay may be shorter than a round trip.
+func (c *client) failAtOnce(r *rand.Rand, h *hold) {
+	sleep(c.w.ctx, between(r, 0, pick(r, []time.Duration{100 * time.Microsecond, c.w.plan.Delay / 2})))
+	h.failure = errTimedOut
+	c.machine.thaw()
+	c.w.check.sent(h, 1)
+}
+
+// write sends a write, and waits for its answer. If ctx ends first, the work fails, and the write
+// lands later all the same: by the fraction lag of the lock delay.
 func (c *client) write(ctx context.Context, h *hold, takes time.Duration, lag float64) {
 	answer := time.NewTimer(takes)
 	defer answer.Stop()
 	select {
 	case <-ctx.Done():
-		h.failure = ctx.Err()
+		h.failure = cmp.Or(h.driverError, ctx.Err())
 		c.machine.thaw()
 		c.w.check.sent(h, lag)
 	case <-answer.C:
@@ -52,19 +74,21 @@ func (c *client) write(ctx context.Context, h *hold, takes time.Duration, lag fl
 	}
 }
 
-// sent notes that work has given up a write, and returns now. The write lands within a grace from
-// now, or from the end of WithMaxHold if that has passed. Nothing protects it after any other loss.
-// Nor does the grace outlast the deadline, unless renewals are sure to succeed.
+// sent notes that work has given up a write, and returns now. The write lands within the lock delay
+// from now, or from the end of WithMaxHold if that has passed. Nothing protects it after any other
+// loss. Nor does the delay outlast the deadline, unless renewals are sure to succeed.
 func (k *checker) sent(h *hold, lag float64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if h.ended || !h.keepsGrace() {
+	if h.ended || !h.hasLockDelay() {
 		return
 	}
 	k.owns(h) // updates the deadline
 	p, now := k.w.plan, h.c.machine.now()
-	lands := now + time.Duration(lag*float64(h.atLeast(h.graceOfWork())))
-	if lost, ok := errors.AsType[*redlock.LostError](h.Err()); ok {
+	lost, isLost := errors.AsType[*redlock.LostError](h.Err()) // first, for it may end the work's ctx
+	delay := h.lockDelay(k.w.now() - h.root.got - h.c.machine.ticks.Tick)
+	lands := now + time.Duration(lag*float64(h.atLeast(delay)))
+	if isLost {
 		if lost.Reason != redlock.LossMaxHold {
 			return
 		}
@@ -80,8 +104,30 @@ func (k *checker) sent(h *hold, lag float64) {
 	}
 }
 
-// keepsGrace returns whether the lock is kept for a grace if its work is interrupted.
-func (h *hold) keepsGrace() bool { return h.works && !h.reads && h.permits == 0 && h.graceOfWork() > 0 }
+// lockDelay returns the lock delay that the documentation promises if h's function returns now,
+// and the lock has been held for so long.
+func (h *hold) lockDelay(held time.Duration) time.Duration {
+	grace := h.graceOfWork()
+	byWork := min(10*max(0, held), grace)
+	switch {
+	case h.failure == nil, h.failure == errLookup:
+		return 0
+	case h.work.Err() != nil:
+		return grace
+	case h.failure == errDeclined, h.failure == errDial:
+		return 0
+	case h.failure == errTimedOut && h.caller.Err() == nil:
+		return byWork
+	case h.root.grace > 0:
+		return grace
+	}
+	return max(byWork, grace/5)
+}
+
+// hasLockDelay returns whether the lock is kept for a while if its work is interrupted.
+func (h *hold) hasLockDelay() bool {
+	return h.works && !h.reads && h.permits == 0 && h.graceOfWork() > 0
+}
 
 // writeLeft returns for how long h's write is still under way. That lasts whatever becomes of the
 // process, but not once the owner has called Handoff. k.mu must be held.
@@ -92,8 +138,8 @@ func (k *checker) writeLeft(h *hold) time.Duration {
 	return h.lands - h.c.machine.now()
 }
 
-// observedLoss notes a pool's report of a lost lock. No handle shows a loss during the grace. If
-// the nodes have lost the keys, the pool releases the rest of them, and the write is unprotected.
+// observedLoss notes a pool's report of a lost lock. No handle shows a loss during a lock delay.
+// If the nodes have lost the keys, the pool releases the others, and the write is unprotected.
 func (k *checker) observedLoss(p *pool, e redlock.Event) {
 	if lost, ok := errors.AsType[*redlock.LostError](e.Err); !ok || lost.Reason != redlock.LossTaken || k.w.plan.durable() {
 		return
