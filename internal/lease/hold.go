@@ -31,8 +31,10 @@ type longKeys struct {
 	unlocking bool  // the hold began with an Unlock whose round has no verdict yet
 	stopping  int32 // functions that must stop in good order to call the hold off, see keepPastMaxHold
 
-	workConfirmedAt clock.Mono // proof.confirmedAt at the Unlock that began the hold
-	resizing        *resizing  // nil before ExtendFor
+	lockDelay       time.Duration // the length of keep, if interrupted work has set it
+	workConfirmedAt clock.Mono    // proof.confirmedAt at the Unlock that began the hold
+
+	resizing *resizing // nil before ExtendFor
 }
 
 // holdState is the progress of the rest of a minimum hold. The hold "begins" when the last handle
