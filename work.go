@@ -333,6 +333,7 @@ func (l *Lock) endWork(work context.Context, result workResult) error {
 	defer l.pool.life.InUse.Done()
 	kept, mustUnlock := l.handle.EndWork(result.lockDelay)
 	if kept > 0 {
+		l.pool.lines.LockMayExpire(l.acquisition().Keys())
 		l.reportLockDelay(kept, result.err)
 	}
 	var ended error

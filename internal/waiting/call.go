@@ -225,11 +225,7 @@ func (c *Call) Won(lock any) {
 	case l.reads:
 		l.admitReaders(c.caller.Group(), lock)
 	case c.expires && l.calls[0].fair:
-		// Usually our release tells the nodes the place of the next call. But these keys may expire
-		// first, and the nodes would then serve a later call of another process.
-		l.givePlace(l.calls[0], ls.Clock.Mono())
-		l.place, l.queued = l.calls[0].place, true
-		ls.tellAll(l.keys, protocol.Join(l.place))
+		l.queueNextCall()
 	}
 }
 

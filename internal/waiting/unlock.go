@@ -34,6 +34,25 @@ func (ls *Lines) LockEnded(keys []string, reads bool, leave protocol.Action, rel
 	l.passToNextCall(release)
 }
 
+// LockMayExpire must be called when a write lock of this process turns out to end by the expiry of
+// its keys, although its call had no Want.Expires.
+func (ls *Lines) LockMayExpire(keys []string) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if l := ls.lines[lineID{ls.name, keys[0]}]; l != nil && l.heldHere && !l.queued && l.calls[0].fair {
+		l.queueNextCall()
+	}
+}
+
+// queueNextCall tells the nodes the place of the fair call that waits for a lock of this process.
+// Usually the release does that. But if the keys expire first, the nodes would serve a later call
+// of another process.
+func (l *line) queueNextCall() {
+	l.givePlace(l.calls[0], l.lines.Clock.Mono())
+	l.place, l.queued = l.calls[0].place, true
+	l.lines.tellAll(l.keys, protocol.Join(l.place))
+}
+
 // passToNextCall releases a lock of this process for whose key the line waits.
 func (l *line) passToNextCall(release func(protocol.Action)) {
 	l.heldHere = false
