@@ -6,8 +6,9 @@ const (
 	simScenario  = "TestEveryScenarioBreaksNoPromise/"
 	simEarlyVote = "a vote before the wait is over"
 	simFalse     = "a refusal is false"
-	simLateWrite = "a write lands after the next owner has begun"
+	simLateWrite = "a write outlasts its lock"
 	simBlocks    = "a resource stays taken for too long"
+	simOrder     = "served before one that came earlier"
 	simUnvouched = "a majority does not vouch"
 )
 
@@ -44,11 +45,40 @@ var simulatorMutants = []mutant{
 	simulated("interrupted: the lock is released at once", "write-times-out", simLateWrite),
 	simulated("interrupted: WithMaxHold releases at once", "write-at-max-hold", simLateWrite),
 	{"interrupted: the lock stays for a TTL",
-		one("internal/lease/interrupted.go", "a.keepForWrite(a.env.Clock.Now(), a.WriteGrace)", "a.keepForWrite(a.env.Clock.Now(), a.proof.TTL)"),
+		one("internal/lease/interrupted.go", "a.keepForWrite(a.env.Clock.Now(), delay)", "a.keepForWrite(a.env.Clock.Now(), a.proof.TTL)"),
 		check{"integration/sim", simScenario + "write-times-out", simBlocks}},
 	{"interrupted: finished work keeps its lock, too",
-		one("internal/lease/interrupted.go", "interrupted && !h.left", "!h.left"),
+		one("internal/lease/interrupted.go", "h.running--", "h.running, delay = h.running-1, a.WriteGrace"),
 		check{"integration/sim", simScenario + "short-work-at-hang-up", simBlocks}},
+	simulatedDelay("is always the grace", "delayPerWork*min(a.Snapshot().Age, grace)", "grace", simBlocks),
+	simulatedDelay("is half as long", "delayPerWork*min(", "delayPerWork/2*min(", simLateWrite),
+	simulatedDelay("has no lower limit", "least = grace / leastOfGrace;", "least = 0;", simLateWrite),
+	simulatedDelay("has a lower limit after any text", " && l.ctx.Err() != nil", "", simBlocks),
+	simulatedDelay("ignores the caller's end", " && l.ctx.Err() != nil", " && false", simLateWrite),
+	simulatedDelay("ignores WithGrace", "a.HasWithGrace", "false", simLateWrite),
+	simulatedDelay("follows a dial", " || reason.IsDial(e)", "", simBlocks),
+	simulatedDelay("ignores NoPendingWrite", "case reason.Settled, *QuorumError:", "case *QuorumError:", simBlocks),
+	{"simulated order: no call is late",
+		one("wait.go", "ok && !w.Fair &&", "ok && false &&"),
+		check{"integration/sim", simScenario + "late-calls", "a late call is served before one that has time"}},
+	{"simulated order: a fair call is late",
+		one("wait.go", "ok && !w.Fair &&", "ok &&"),
+		check{"integration/sim", simScenario + "late-calls", simOrder}},
+	{"simulated order: a call is late too soon",
+		one("internal/waiting/late.go", "/lateShare, longestLate", "/3, longestLate"),
+		check{"integration/sim", simScenario + "late-calls", simOrder}},
+	// In virtual time no goroutine wakes late, so the second edit lets the call see its answers.
+	{"simulated order: a call asks after its ctx has ended",
+		slices.Concat(one("wait.go", "p.nodes.IsReady() && w.ctx.Err() == nil", "p.nodes.IsReady()"),
+			one("redlock.go", "p.decide(attemptCtx, r,", "p.decide(context.WithoutCancel(attemptCtx), r,")),
+		check{"integration/sim", simScenario + "all-hang-up", "a lock for a call whose ctx had ended"}},
+	{"simulated end: Close waits for no handle",
+		one("close.go", "p.life.InUse.Await(forWork.Done())", ""),
+		check{"integration/sim", simScenario + "unlock-after-close", "refused without a cause"}},
+	{"simulated end: Shutdown waits for no work of a lost lock",
+		slices.Concat(one("work.go", "if err != nil {\n\t\tl.pool.life.InUse.Done()", "{\n\t\tl.pool.life.InUse.Done()"),
+			one("work.go", "defer l.pool.life.InUse.Done()", "")),
+		check{"integration/sim", simScenario + "shutdown-after-loss", "Shutdown returns nil under running work"}},
 	{"Close releases a lock from Lock",
 		one("internal/lease/acquisition.go", "a.proof.remaining(now) > 0 || h.running", "h.running"),
 		check{"integration/sim", simScenario + "close-under-lock", "keys end before their owner"}},
@@ -63,6 +93,11 @@ var simulatorMutants = []mutant{
 	simulated("tick: not subtracted from the validity", "ticking-lease", "keys end before their owner"),
 	simulated("tick: taken for a jump", "ticking-clock", "refused without a cause"),
 	simulated("roster: there is no fallback", "restart-beside-dead", "a healthy majority does not serve"),
+}
+
+// simulatedDelay returns a mutant that changes the length of the lock delay.
+func simulatedDelay(what, old, new, rule string) mutant {
+	return mutant{"simulated lock delay: it " + what, one("lockdelay.go", old, new), check{"integration/sim", simScenario + "short-failures", rule}}
 }
 
 // simulated returns another mutant's edits, with a scenario of the simulator as their killer.

@@ -23,7 +23,7 @@ func (v Violation) String() string {
 // The rules.
 const (
 	ruleOwners   = "two owners"
-	ruleWrite    = "a write lands after the next owner has begun"
+	ruleWrite    = "a write outlasts its lock"
 	rulePermits  = "more holders than permits"
 	ruleFence    = "fence does not rise"
 	ruleHanded   = "handed out, but not valid"

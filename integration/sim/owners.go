@@ -134,7 +134,11 @@ func (k *checker) covered(h *hold) {
 			}
 		}
 		if covering < h.c.majority() {
-			k.violate(ruleCovered, "%v owns %q for another %v, but only %d nodes keep it for so long", h, r, left, covering)
+			rule := ruleCovered
+			if k.writeLeft(h) >= left { // as in overlaps, whichever sees it first
+				rule = ruleWrite
+			}
+			k.violate(rule, "%v owns %q for another %v, but only %d nodes keep it for so long", h, r, left, covering)
 			return
 		}
 	}
