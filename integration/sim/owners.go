@@ -87,7 +87,7 @@ func (h *hold) atLeast(d time.Duration) time.Duration {
 
 // firstGrant returns when the first node granted a lock.
 func (k *checker) firstGrant(h *hold) time.Duration {
-	granted := h.got
+	granted := cmp.Or(h.got, k.w.now())
 	for _, n := range k.w.nodes {
 		granted = min(granted, cmp.Or(n.votes.said(h.Token()).first, granted))
 	}
@@ -134,7 +134,11 @@ func (k *checker) covered(h *hold) {
 			}
 		}
 		if covering < h.c.majority() {
-			k.violate(ruleCovered, "%v owns %q for another %v, but only %d nodes keep it for so long", h, r, left, covering)
+			rule := ruleCovered
+			if k.writeLeft(h) >= left { // as in overlaps, whichever sees it first
+				rule = ruleWrite
+			}
+			k.violate(rule, "%v owns %q for another %v, but only %d nodes keep it for so long", h, r, left, covering)
 			return
 		}
 	}

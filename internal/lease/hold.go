@@ -31,7 +31,8 @@ type longKeys struct {
 	unlocking bool  // the hold began with an Unlock whose round has no verdict yet
 	stopping  int32 // functions that must stop in good order to call the hold off, see keepPastMaxHold
 
-	lockDelay time.Duration // the length of keep, if interrupted work has set it
+	lockDelay       time.Duration // the length of keep, if interrupted work has set it
+	workConfirmedAt clock.Mono    // proof.confirmedAt at the Unlock that began the hold
 
 	resizing *resizing // nil before ExtendFor
 }
