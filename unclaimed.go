@@ -53,7 +53,8 @@ func noteInTransaction(tx *txscope.Scope, l *Lock) {
 
 func readLockInTxError(resources []string) error {
 	return usageError("the read lock on %s cannot be fenced, so the Tx of fencesql around it could commit after the next writer has read (%s); "+
-		"use a shared lock of the database, or Outside(ctx) if it protects nothing in that database", reason.Names(resources), callersLine())
+		"use a shared lock of the database (in a running service, see docs/upgrading.md#replacing-a-read-lock), "+
+		"or Outside(ctx) if it protects nothing in that database", reason.Names(resources), callersLine())
 }
 
 func callersLine() string { return reason.CallerOutside(reflect.TypeFor[Lock]().PkgPath()) }

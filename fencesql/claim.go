@@ -76,7 +76,7 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	// A slow commit could land after the read lock's next writer has read.
 	if i := slices.IndexFunc(c.locks, (*redlock.Lock).Reads); i >= 0 {
 		return nil, c.failed(ctx, refusal("the ctx also has a read lock on "+reason.Names(c.locks[i].Resources())+", which cannot be fenced",
-			"use a shared lock of the database instead, or, if it protects nothing there, take the write lock with redlock.Outside(ctx) and pass that lock's ctx"))
+			"use a shared lock of the database instead (in a running service, see docs/upgrading.md#replacing-a-read-lock), or, if it protects nothing there, take the write lock with redlock.Outside(ctx) and pass that lock's ctx"))
 	}
 	if s.idleLimit != lockTTL {
 		c.idleLimit = s.idleLimit

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-elsewhere=(./bench ./dist ./doccheck ./model ./mutants ./releases ./sim ./telemetry/sdktest ../examples/move)
+elsewhere=(./bench ./dist ./doccheck ./model ./mutants ./releases ./sim ./telemetry/sdktest ../examples/move ../examples/shop)
 # The drills have short timeouts. So with -short they begin beside suites that use little CPU, and are nearly over when those begin that start many processes.
 first=(./suites/presets ./suites/drill ./suites/locking ./suites/operations ./suites/voting ./suites/command)
 

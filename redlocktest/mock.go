@@ -30,6 +30,7 @@ func HeldLock(t testing.TB, resource string) (lock *redlock.Lock, lose func()) {
 	if lock, err = pool.Lock(ctx, resource); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = lock.Unlock(ctx) }) // or Close would wait for it
 	return lock, func() {
 		node.Set(protocol.Keyspace(defaultPrefix).Lock(resource), "another owner", time.Hour)
 		if err := lock.Extend(context.Background()); !errors.Is(err, redlock.ErrLost) && !errors.Is(err, redlock.ErrUnlocked) {

@@ -73,7 +73,7 @@ var simulatorMutants = []mutant{
 			one("redlock.go", "p.decide(attemptCtx, r,", "p.decide(context.WithoutCancel(attemptCtx), r,")),
 		check{"integration/sim", simScenario + "all-hang-up", "a lock for a call whose ctx had ended"}},
 	{"simulated end: Close waits for no handle",
-		one("close.go", "p.life.InUse.Await(forWork.Done())", ""),
+		one("close.go", "p.life.InUse.Await(forHandles.Done())", "_ = forHandles"),
 		check{"integration/sim", simScenario + "unlock-after-close", "refused without a cause"}},
 	{"simulated end: Shutdown waits for no work of a lost lock",
 		slices.Concat(one("work.go", "if err != nil {\n\t\tl.pool.life.InUse.Done()", "{\n\t\tl.pool.life.InUse.Done()"),

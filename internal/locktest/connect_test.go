@@ -289,8 +289,8 @@ func TestConnectionsWithoutDeadlinesWorkAndHangForANodeTimeoutAtMost(t *testing.
 			require.Equal(t, neededNodeTimeout, time.Since(start))
 			ps.blackHole(false)
 			time.Sleep(4 * time.Second) // nothing is to be undone any more
-			mustTryLock(t, p, "c")
-			require.NoError(t, l.Err())
+			require.NoError(t, mustTryLock(t, p, "c").Unlock(bg))
+			require.NoError(t, l.Unlock(bg))
 			start = time.Now()
 			require.NoError(t, p.Close())
 			require.Less(t, time.Since(start), 10*time.Millisecond)

@@ -74,8 +74,12 @@ func TestCloseReleasesTheLockOfWorkThatStopsInTime(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		began := time.Now()
 		require.NoError(t, p.Close())
-		require.Equal(t, 100*time.Millisecond, time.Since(began))
 		hasAnotherHandle := way == "nested in a plain handle" || way == "one of two readers that share a lock"
+		if hasAnotherHandle {
+			require.Equal(t, defaultNodeTimeout, time.Since(began))
+		} else {
+			require.Equal(t, 100*time.Millisecond, time.Since(began))
+		}
 		require.Equal(t, hasAnotherHandle, leftovers(ps) > 0)
 		require.NoError(t, <-result)
 	})

@@ -199,7 +199,7 @@ func TestTheLastReplicaCanBeRemovedWithoutAPause(t *testing.T) {
 	})
 }
 
-// The last release stores when the replicas followed, too, but only under min-replicas-to-write.
+// Older releases stored when the replicas followed, too, but only under min-replicas-to-write.
 func TestReplicasThatWereRemovedWithTheirSettingAreNotMissed(t *testing.T) {
 	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		master := gs[0].now()

@@ -30,8 +30,7 @@ func markFounded(t *testing.T, ps Peers, opts []Option) {
 	}
 	spare := NewPeers(t, len(ps))
 	founder := foundingPool(t, spare, append(slices.Clip(opts), WithLogger(nil), WithObserver(Observer{}))...)
-	mustLock(t, founder)
-	_ = founder.Close()
+	_, _ = mustLock(t, founder).Unlock(bg), founder.Close()
 	voter := slices.IndexFunc(spare, func(p *peer.Faulty) bool { return strings.HasSuffix(p.Marker(), " votes") })
 	if voter < 0 { // a pool without a restart guard writes no marker
 		return

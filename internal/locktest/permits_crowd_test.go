@@ -48,7 +48,7 @@ func TestACrowdGetsAtLeastHalfAsManyPermitsAsPlainLocks(t *testing.T) {
 	})
 }
 
-// Fair calls have no delay in any lane, like those of the last release.
+// Fair calls have no delay in any lane.
 func TestNobodyStarvesInACrowdOfFairCalls(t *testing.T) {
 	skipIfShort(t)
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
