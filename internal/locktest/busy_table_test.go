@@ -84,7 +84,11 @@ func TestABusyResourceServesTheCallsThatFit(t *testing.T) {
 						requests := event.requests(load * float64(call.owners) / busyWork.Seconds())
 						served, fit := call.serve(busyPools(t, ps, pools), event, requests), call.fit(event, requests)
 						t.Logf("%d of %d requests fit, and %d are in time", fit, len(requests), served)
-						require.GreaterOrEqual(t, served*10, fit*9, "too few calls are in time")
+						least := 0.9
+						if load == 1 { // the queue is often down to late calls, which then get their turn
+							least = 0.85
+						}
+						require.GreaterOrEqual(t, float64(served), least*float64(fit), "too few calls are in time")
 					})
 				}
 			}

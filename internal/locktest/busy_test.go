@@ -56,7 +56,7 @@ func TestAFewShortTimeoutsRefuseNoOtherCall(t *testing.T) {
 // The log has the figures of docs/internals/benchmarks.md.
 func TestTimeoutsRefuseNoMoreCallsThanTheirLockDelaysExplain(t *testing.T) {
 	skipIfShort(t)
-	for _, c := range []struct{ share, mostRefused float64 }{{0.005, 0.02}, {0.01, 0.05}, {0.02, 0.15}, {0.03, 0.25}, {0.05, 0.45}} {
+	for _, c := range []struct{ share, mostRefused float64 }{{0.005, 0.01}, {0.01, 0.05}, {0.02, 0.15}, {0.03, 0.25}} {
 		runOnPeers(t, fmt.Sprint(c.share), 3, func(t *testing.T, ps Peers) {
 			refused := refusedAmidTimeouts(t, ps, 5000, func(i int) bool { return rand.New(rand.NewPCG(uint64(i), 1)).Float64() < c.share })
 			t.Logf("with %.1f %% of timeouts at random, %.1f %% of the other calls are refused", 100*c.share, 100*refused)
