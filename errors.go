@@ -336,6 +336,9 @@ func (e *workError) Is(target error) bool {
 	return !slices.Contains(notBegun, target) && errors.Is(e.err, target)
 }
 
+// Hidden returns the wrapped error, for reason.Split.
+func (e *workError) Hidden() error { return e.err }
+
 // As implements errors.As.
 func (e *workError) As(target any) bool {
 	if _, ok := target.(**QuorumError); ok {

@@ -17,8 +17,8 @@ import (
 // out, or a loop that stops between items. Never use it if a write has not been answered, even an
 // earlier one: that write could land after the next owner has read.
 //
-// The result has err's text, and matches all that err does. The mark survives wrapping with %w,
-// and errors.Join with other marked errors. NoPendingWrite(nil) is nil.
+// The result has err's text, and matches all that err does. The mark survives wrapping with %w.
+// Other errors that are joined with the result count by themselves. NoPendingWrite(nil) is nil.
 func NoPendingWrite(err error) error {
 	if err == nil {
 		return nil
@@ -29,37 +29,36 @@ func NoPendingWrite(err error) error {
 // A write that is slow to be answered may also be slow to land, so the lock delay follows the
 // work's time. A fixed delay would let a few short timeouts shut out all other callers.
 const (
-	delayPerWork = 10 // the lock delay, in multiples of the time for which the lock was held
+	delayPerWork = 10 // the lock delay, in multiples of the function's time
 	leastOfGrace = 5  // the shortest lock delay is the grace divided by this
 )
 
-// lockDelay returns for how long the resource must stay taken after a function under l, whose ctx
-// is work, has failed with err. internal/lease/interrupted.go keeps the keys for that time.
-func (l *Lock) lockDelay(work context.Context, err error) time.Duration {
+// lockDelay returns for how long the resource must stay taken after a function under l has failed
+// with err. internal/lease/interrupted.go keeps the keys for that time.
+func (l *Lock) lockDelay(run workRun, err error) time.Duration {
 	a := l.acquisition()
-	grace := a.WriteGrace
-	switch {
-	case stemsOnlyFrom(err, isSettled):
+	grace, ran := a.WriteGrace, l.pool.clock.Mono().Sub(run.began)
+	switch _, unsettled := reason.Split(err, isSettled); {
+	case len(unsettled) == 0:
 		return 0
 	// Not all drivers wrap ctx's error, and the loss of a further lock hides context.Canceled.
-	case work.Err() != nil, errors.Is(err, ErrLost):
+	case run.ctx.Err() != nil, errors.Is(err, ErrLost):
 		return grace
-	case stemsOnlyFrom(err, func(e error) bool { return isSettled(e) || reason.IsDial(e) }):
-		return 0
 	}
 
+	err = reason.Without(err, func(e error) bool { return isSettled(e) || reason.IsDial(e) })
+	hungUp := run.hadCaller && l.ctx.Err() != nil
 	var least time.Duration
 	switch shown := reason.InterruptionOf(err); {
 	// A ctx can end when a write has only just begun, so the work's time is not enough to go by.
-	case shown == reason.Certain, errors.Is(err, context.Cause(l.ctx)),
-		shown == reason.Suspected && l.ctx.Err() != nil:
+	case shown == reason.Certain, errors.Is(err, context.Cause(l.ctx)), shown == reason.Suspected && hungUp:
 		if least = grace / leastOfGrace; a.HasWithGrace {
 			least = grace
 		}
 	case shown == reason.NotInterrupted:
 		return 0
 	}
-	return min(max(delayPerWork*min(a.Snapshot().Age, grace), least), grace)
+	return min(max(delayPerWork*min(ran, grace), least), grace)
 }
 
 // isSettled reports whether err itself leaves no write for the next owner to miss: it has the mark
@@ -70,23 +69,6 @@ func isSettled(err error) bool {
 		return true
 	}
 	return slices.Contains(notBegun, err)
-}
-
-// stemsOnlyFrom reports whether each branch of err's tree has an error for which is returns true.
-func stemsOnlyFrom(err error, is func(error) bool) bool {
-	if is(err) {
-		return true
-	}
-	switch e := err.(type) {
-	case *workError:
-		return stemsOnlyFrom(e.err, is)
-	case interface{ Unwrap() error }:
-		return stemsOnlyFrom(e.Unwrap(), is)
-	case interface{ Unwrap() []error }:
-		parts := e.Unwrap()
-		return len(parts) > 0 && !slices.ContainsFunc(parts, func(part error) bool { return !stemsOnlyFrom(part, is) })
-	}
-	return false
 }
 
 // reportLockDelay tells the observer, the log and the pool's next callers that a lock delay of d

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -20,9 +21,9 @@ import (
 //
 // fn is interrupted if it fails with a cancellation, a timeout or a broken connection, or after its
 // ctx has ended. Its last write may then still be under way, so Do returns at once, but the
-// resource stays taken for a [lock delay], even if the process exits. The delay is ten times as long
-// as the lock was held, and at most the grace. If fn's ctx has ended, it is the whole grace. Return
-// [NoPendingWrite] if no write can be under way.
+// resource stays taken for a [lock delay], even if the process exits. The delay is about ten times
+// as long as fn has run, and at most the grace. If fn's ctx has ended, it is the whole grace.
+// Return [NoPendingWrite] if no write can be under way.
 //
 // The error says whether fn ran:
 //
@@ -142,8 +143,9 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	l.pool.life.Working.Add()
 	defer l.pool.life.Working.Done()
 	work := l.Context()
+	run := l.newRun(work)
 	err = errPanicked
-	defer func() { err = l.endWork(work, l.assess(work, err)) }()
+	defer func() { err = l.endWork(work, l.assess(run, err)) }()
 	return l.watchWork(work, fn)
 }
 
@@ -234,9 +236,10 @@ func (l *Lock) run(work context.Context, cancel context.CancelCauseFunc, fn func
 		// Nobody else has the handle yet, so only a loss or Close can have ended it.
 		return cmp.Or(l.Unlock(work), ErrClosed)
 	}
+	run := l.newRun(work)
 	err = errPanicked
 	defer func() {
-		result := l.assess(work, err)
+		result := l.assess(run, err)
 		cancel(context.Canceled)
 		l.pool.checkDeadline(l.acquisition())
 		// End the handle. The unlock follows in endWork, once no function runs under l (see
@@ -305,27 +308,40 @@ func (l *Lock) beginWork() error {
 	return err
 }
 
+// workRun is how a function under a lock has begun.
+type workRun struct {
+	ctx   context.Context // the function's
+	began clock.Mono
+	// hadCaller says that the ctx of the acquiring call had not ended. If it had, it only limited
+	// the wait, and its end is no hang-up.
+	hadCaller bool
+}
+
+func (l *Lock) newRun(work context.Context) workRun {
+	return workRun{ctx: work, began: l.pool.clock.Mono(), hadCaller: l.ctx.Err() == nil}
+}
+
 // workResult is how a function under a lock has ended.
 type workResult struct {
 	err       error
 	lockDelay time.Duration
 }
 
-// assess returns the result of a function under l, whose ctx is work, that has returned err. It
-// replaces an error whose methods panic, such as a nil *url.Error, so that the lock is still
-// unlocked, and the caller can inspect the result.
-func (l *Lock) assess(work context.Context, err error) (result workResult) {
+// assess returns the result of a function under l that has returned err. It replaces an error whose
+// methods panic, such as a nil *url.Error, so that the lock is still unlocked, and the caller can
+// inspect the result.
+func (l *Lock) assess(run workRun, err error) (result workResult) {
 	if err == nil {
 		return workResult{}
 	}
 	defer func() {
 		if recover() != nil {
 			result.err = usageError("the function returned a %T (%[1]v) whose methods panic; for success, return a plain nil", err)
-			result.lockDelay = l.lockDelay(work, result.err)
+			result.lockDelay = l.lockDelay(run, result.err)
 		}
 	}()
 	_ = errors.Is(err, errPanicked) // reaches each error of the tree, which lockDelay may not
-	return workResult{err, l.lockDelay(work, err)}
+	return workResult{err, l.lockDelay(run, err)}
 }
 
 // endWork records that a function under l, whose ctx was work, has ended, and returns the error for

@@ -162,7 +162,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	var h *hold
 	k.works = k.works || k.method == byDo || k.method == byLead
 	under := func(work context.Context, l *redlock.Lock) {
-		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, called: called, caller: ctx, work: work}
+		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began, called: called, caller: ctx, work: work, hadCaller: ctx.Err() == nil}
 		answered(h)
 		if outerLost {
 			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)

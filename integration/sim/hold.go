@@ -25,6 +25,8 @@ type hold struct {
 	caller  context.Context // of its call
 	work    context.Context // of its function; nil if none runs
 	failure error           // what its function returns
+	// hadCaller says that the ctx of its call had not ended when its function began.
+	hadCaller bool
 	// driverError is the failure if the ctx of a write ends; nil: that ctx's error.
 	driverError error
 

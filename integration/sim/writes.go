@@ -86,7 +86,7 @@ func (k *checker) sent(h *hold, lag float64) {
 	k.owns(h) // updates the deadline
 	p, now := k.w.plan, h.c.machine.now()
 	lost, isLost := errors.AsType[*redlock.LostError](h.Err()) // first, for it may end the work's ctx
-	delay := h.lockDelay(k.w.now() - h.root.got - h.c.machine.ticks.Tick)
+	delay := h.lockDelay(k.w.now() - h.got - h.c.machine.ticks.Tick)
 	lands := now + time.Duration(lag*float64(h.atLeast(delay)))
 	if isLost {
 		if lost.Reason != redlock.LossMaxHold {
@@ -105,10 +105,10 @@ func (k *checker) sent(h *hold, lag float64) {
 }
 
 // lockDelay returns the lock delay that the documentation promises if h's function returns now,
-// and the lock has been held for so long.
-func (h *hold) lockDelay(held time.Duration) time.Duration {
+// and has run for so long.
+func (h *hold) lockDelay(ran time.Duration) time.Duration {
 	grace := h.graceOfWork()
-	byWork := min(10*max(0, held), grace)
+	byWork := min(10*max(0, ran), grace)
 	switch {
 	case h.failure == nil, h.failure == errLookup:
 		return 0
@@ -116,7 +116,7 @@ func (h *hold) lockDelay(held time.Duration) time.Duration {
 		return grace
 	case h.failure == errDeclined, h.failure == errDial:
 		return 0
-	case h.failure == errTimedOut && h.caller.Err() == nil:
+	case h.failure == errTimedOut && (h.caller.Err() == nil || !h.hadCaller):
 		return byWork
 	case h.root.grace > 0:
 		return grace

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -180,19 +181,18 @@ func (c *unannounced) Err() error {
 
 func TestACancelledWaiterGetsNoLock(t *testing.T) {
 	for _, holder := range []string{"own", "other"} {
-		forEachWaiter := map[string]func(*Pool) lockFunc{
-			"Lock":      func(p *Pool) lockFunc { return p.Lock },
-			"RLock":     func(p *Pool) lockFunc { return p.RLock },
-			"MultiLock": func(p *Pool) lockFunc { return withPayee(p, 0) },
-		}
-		for name, of := range forEachWaiter {
+		ways := maps.Clone(waysToWait)
+		ways["RLock"] = func(_ *testing.T, _ Peers, p *Pool) lockFunc { return p.RLock }
+		for name, waitWith := range ways {
 			runOnPeers(t, holder+"/"+name, 3, func(t *testing.T, ps Peers) {
 				p := warmPool(t, ps)
 				held := mustLock(t, map[string]*Pool{"own": p, "other": warmPool(t, ps)}[holder])
-				cancelled := &unannounced{Context: t.Context()}
+				synctest.Wait()
+				lock, cancelled := waitWith(t, ps, p), &unannounced{Context: t.Context()}
+				others := leftovers(ps) - len(ps)
 				var results []<-chan error
 				for _, ctx := range []context.Context{cancelled, cancelled, bg, cancelled} {
-					results = append(results, resultOf(t, func() error { return unlocked(of(p)(ctx, "a")) }))
+					results = append(results, resultOf(t, func() error { return unlocked(lock(ctx, "a")) }))
 					time.Sleep(100 * time.Millisecond)
 				}
 				cancelled.ended.Store(true)
@@ -204,7 +204,7 @@ func TestACancelledWaiterGetsNoLock(t *testing.T) {
 					require.ErrorIs(t, <-results[i], context.Canceled, "a cancelled call has got the lock")
 				}
 				synctest.Wait()
-				require.Zero(t, leftovers(ps))
+				require.Equal(t, others, leftovers(ps))
 			})
 		}
 	}

@@ -57,6 +57,12 @@ func TestTheLockDelayFollowsTheWork(t *testing.T) {
 		"NoPendingWrite":           {work: time.Second, err: fmt.Errorf("price: %w", NoPendingWrite(timedOut))},
 		"marked after its ctx":     {work: 6 * time.Second, err: NoPendingWrite(context.Canceled), hungUp: true},
 		"marked, beside a dial":    {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), errDialTimeout)},
+		"marked, beside a refusal": {work: time.Second, err: errors.Join(errNoFunds, NoPendingWrite(timedOut))},
+		"marked, with a sentinel":  {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, NoPendingWrite(timedOut))},
+		"marked, under a text":     {work: time.Second, err: fmt.Errorf("the lookup timed out: %w", NoPendingWrite(timedOut))},
+		"marked, beside its text":  {work: time.Second, err: fmt.Errorf("%v, %w, %w", timedOut, errNoFunds, NoPendingWrite(timedOut)), delay: defaultGrace},
+		"a dial, with a sentinel":  {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, errDialTimeout)},
+		"a dial after a timeout":   {work: time.Second, err: fmt.Errorf("%v; undo: %w", timedOut, errDialTimeout), delay: defaultGrace},
 		"marked, beside a timeout": {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), timedOut), delay: defaultGrace},
 	}
 	inBubbles(t, rows, func(t *testing.T, _ string, r row) {
@@ -76,6 +82,19 @@ func TestTheLockDelayFollowsTheWork(t *testing.T) {
 		require.Len(t, events.Of("lock_delay"), min(1, int(r.delay)))
 		released := events.Of("released")
 		require.Equal(t, r.delay, released[len(released)-1].LockDelay)
+	})
+}
+
+func TestUnderAnOlderLockTextCostsOnlyTenTimesItsFunction(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		l, err := p.Lock(timeout(t, time.Second), "a") // that ctx only limits the wait
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, errCoupon, l.Do(failsAfter(time.Millisecond, errCoupon)))
+		require.NoError(t, l.Unlock(bg))
+		unlocked := time.Now()
+		require.InDelta(t, 10*time.Millisecond, (<-acquiredAt(t, p, "a")).Sub(unlocked), float64(3*time.Millisecond), "the lock delay")
 	})
 }
 

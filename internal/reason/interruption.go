@@ -33,8 +33,9 @@ func InterruptionOf(err error) Interruption {
 	socket, _ := errors.AsType[*net.OpError](err)
 	// If a ctx with a cause of its own ends a request, net/http wraps only that cause.
 	request, _ := errors.AsType[*url.Error](err)
+	calls, _ := Split(err, isEndedRPC)
 	switch {
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), calls != nil,
 		errors.As(err, &timeout) && timeout.Timeout(),
 		socket != nil && slices.Contains([]string{"read", "readfrom", "write", "writeto"}, socket.Op):
 		return Certain
@@ -44,10 +45,20 @@ func InterruptionOf(err error) Interruption {
 	return NotInterrupted
 }
 
-// IsDial reports whether err itself is the failure to connect, after which nothing was sent.
+// isEndedRPC reports whether err itself is a cancellation or a timeout of gRPC, which matches no
+// error of package context. Like IsDial, it knows the type by name, so that no service has to link
+// the driver.
+func isEndedRPC(err error) bool {
+	return fmt.Sprintf("%T", err) == "*status.Error" && endedRPC().MatchString(fmt.Sprint(err))
+}
+
+var endedRPC = lazy.Regexp(`^rpc error: code = (Canceled|DeadlineExceeded) `)
+
+// IsDial reports whether err itself is the failure to connect, after which nothing was sent. pgx
+// drops the error of package net if that is a timeout.
 func IsDial(err error) bool {
-	socket, ok := err.(*net.OpError)
-	return ok && socket.Op == "dial"
+	socket, _ := err.(*net.OpError)
+	return socket != nil && socket.Op == "dial" || fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
 }
 
 // NameInterruption returns the phrase of err's text that shows an interruption, or else err's type.

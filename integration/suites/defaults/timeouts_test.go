@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
@@ -14,11 +15,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // The shortest timeout that gets the whole lock delay, and how long after it the write lands.
@@ -121,6 +126,26 @@ func TestTheTimeoutOfEachClientCausesALockDelay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The library knows these two drivers' errors only by the names of their types.
+func TestTheErrorsOfGRPCAndPgxAreRecognised(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[codes.Code]reason.Interruption{
+		codes.DeadlineExceeded: reason.Certain,
+		codes.Canceled:         reason.Certain,
+		codes.InvalidArgument:  reason.Suspected,
+	} {
+		err := fmt.Errorf("pay: %w", status.Error(code, "rpc error: code = Canceled desc = a customer's text"))
+		assert.Equal(t, want, reason.InterruptionOf(err), code)
+	}
+
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	_, err = pgx.Connect(t.Context(), "postgres://"+silent.Addr().String()+"?sslmode=disable&connect_timeout=1")
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	assert.Equal(t, reason.NotInterrupted, reason.InterruptionOf(reason.Without(err, reason.IsDial)))
 }
 
 // Three hosts get 200 buyers a second for one item, each with a deadline of 500 ms. The table of
