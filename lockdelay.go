@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -23,8 +24,11 @@ func NoPendingWrite(err error) error {
 	if err == nil {
 		return nil
 	}
-	return reason.Settled{Err: err}
+	return markedError{reason.Settled{Err: err}}
 }
+
+// markedError is the result of NoPendingWrite.
+type markedError struct{ reason.Settled }
 
 // A write that is slow to be answered may also be slow to land, so the lock delay follows the
 // work's time. A fixed delay would let a few short timeouts shut out all other callers.
@@ -38,20 +42,25 @@ const (
 func (l *Lock) lockDelay(run workRun, err error) time.Duration {
 	a := l.acquisition()
 	grace, ran := a.WriteGrace, l.pool.clock.Mono().Sub(run.began)
-	switch _, unsettled := reason.Split(err, isSettled); {
-	case len(unsettled) == 0:
+	_, unmarked := reason.Split(err, isMarked)
+	_, unsettled := reason.Split(err, isSettled)
+	rest := withoutHarmless(err)
+	shown := reason.InterruptionOf(rest)
+	switch {
+	// The text around a settled error may tell of another write, as in "%v; undo: %w". Around the
+	// user's own mark, it is more likely to describe the marked error.
+	case unmarked == nil, unsettled == nil && shown == reason.NotInterrupted:
 		return 0
 	// Not all drivers wrap ctx's error, and the loss of a further lock hides context.Canceled.
 	case run.ctx.Err() != nil, errors.Is(err, ErrLost):
 		return grace
 	}
 
-	err = reason.Without(err, func(e error) bool { return isSettled(e) || reason.IsDial(e) })
 	hungUp := run.hadCaller && l.ctx.Err() != nil
 	var least time.Duration
-	switch shown := reason.InterruptionOf(err); {
+	switch {
 	// A ctx can end when a write has only just begun, so the work's time is not enough to go by.
-	case shown == reason.Certain, errors.Is(err, context.Cause(l.ctx)), shown == reason.Suspected && hungUp:
+	case shown == reason.Certain, errors.Is(rest, context.Cause(l.ctx)), shown == reason.Suspected && hungUp:
 		if least = grace / leastOfGrace; a.HasWithGrace {
 			least = grace
 		}
@@ -61,14 +70,24 @@ func (l *Lock) lockDelay(run workRun, err error) time.Duration {
 	return min(max(delayPerWork*min(ran, grace), least), grace)
 }
 
+func isMarked(err error) bool {
+	_, ok := err.(markedError)
+	return ok
+}
+
 // isSettled reports whether err itself leaves no write for the next owner to miss: it has the mark
 // of NoPendingWrite or of package fencesql, or comes from a wait for a further lock.
 func isSettled(err error) bool {
 	switch err.(type) {
-	case reason.Settled, *QuorumError:
+	case markedError, reason.Settled, *QuorumError:
 		return true
 	}
 	return slices.Contains(notBegun, err)
+}
+
+// withoutHarmless returns err without its settled errors and failed dials.
+func withoutHarmless(err error) error {
+	return reason.Without(err, func(e error) bool { return isSettled(e) || reason.IsDial(e) })
 }
 
 // reportLockDelay tells the observer, the log and the pool's next callers that a lock delay of d
@@ -79,8 +98,13 @@ func (l *Lock) reportLockDelay(d time.Duration, err error) {
 	if !p.report.events.wants(evLockDelay) {
 		return
 	}
+	// The error's whole text could have a secret, or a customer's data.
+	cause := fmt.Sprintf("an error of type %T", err)
+	if phrase := reason.InterruptionPhrase(withoutHarmless(err)); phrase != "" {
+		cause = strconv.Quote(phrase)
+	}
 	ev := l.warning(usageError("the work at %s failed with %s, so the resource stays taken for a lock delay of %v, in which its last write can land; "+
-		"if it leaves no write under way, return redlock.NoPendingWrite(err)", callersLine(), reason.NameInterruption(err), d.Round(time.Microsecond)))
+		"if it leaves no write under way, return redlock.NoPendingWrite(err)", callersLine(), cause, d.Round(time.Microsecond)))
 	ev.Context, ev.Hold, ev.LockDelay = l.ctx, a.Snapshot().Age, d
 	p.report.events.emit(evLockDelay, ev)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"reflect"
 	"strings"
@@ -86,7 +87,12 @@ func withLoss(ctx context.Context, err error) error {
 // interrupted or stale transaction need not keep its lock: the next owner's claim waits for the
 // outcome anyway.
 func settled(ctx context.Context, err error) error {
-	if err != nil && ctx != nil && (ctx.Err() != nil || reason.InterruptionOf(err) != reason.NotInterrupted || errors.Is(err, redlock.ErrLost)) {
+	if err == nil || ctx == nil {
+		return err
+	}
+	// Callers compare io.EOF with ==, so it stays as it is.
+	isInterruption := err != io.EOF && reason.InterruptionOf(err) != reason.NotInterrupted
+	if ctx.Err() != nil || isInterruption || errors.Is(err, redlock.ErrLost) {
 		return reason.Settled{Err: withLoss(ctx, err)}
 	}
 	return err

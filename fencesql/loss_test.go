@@ -79,7 +79,7 @@ func TestAnInterruptedTxFreesItsResourceAtOnce(t *testing.T) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			return s.Tx(ctx, func(context.Context, *sql.Tx) error {
-				if reason.InterruptionOf(result) == reason.NotInterrupted {
+				if result == nil || result == io.EOF {
 					cancel()
 				}
 				return result

@@ -43,7 +43,7 @@ var workMutants = []mutant{
 		check{locktest, "TestTheLockDelayFollowsTheWork", "blocked for too long"}},
 	{"work: an error whose methods panic is passed on",
 		one("work.go", "_ = errors.Is(err, errPanicked)", ""),
-		check{locktest, "TestAnErrorWhoseMethodsPanicStillUnlocks", "nil pointer"}},
+		check{locktest, "TestAnErrorWhoseMethodsPanicStillUnlocks", "the panic is passed on"}},
 	{"late: a fair call yields",
 		one("wait.go", "ok && !w.Fair &&", "ok &&"),
 		check{locktest, "TestALateCallLetsLaterCallsGoFirst", "the order"}},

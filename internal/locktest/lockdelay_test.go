@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/url"
@@ -24,6 +25,12 @@ var (
 	errCoupon      = errors.New(`unknown coupon "i/o timeout"`)
 )
 
+// multiError is a list of errors from before errors.Join.
+type multiError []error
+
+func (m *multiError) Error() string          { return errors.Join(*m...).Error() }
+func (m *multiError) WrappedErrors() []error { return *m }
+
 func TestTheLockDelayFollowsTheWork(t *testing.T) {
 	const ms = time.Millisecond
 	type row struct {
@@ -35,35 +42,39 @@ func TestTheLockDelayFollowsTheWork(t *testing.T) {
 	}
 	timedOut := fmt.Errorf("charge: %w", context.DeadlineExceeded)
 	rows := map[string]row{
-		"an instant timeout":       {work: ms, err: timedOut, delay: time.Second},
-		"a short timeout":          {work: 150 * ms, err: timedOut, delay: 1500 * ms},
-		"a timeout of 500 ms":      {work: 500 * ms, err: timedOut, delay: defaultGrace},
-		"a long timeout":           {work: time.Minute, err: timedOut, delay: defaultGrace},
-		"a short TTL":              {work: ms, err: timedOut, option: WithTTL(6 * time.Second), delay: 400 * ms},
-		"WithGrace":                {work: ms, err: timedOut, option: WithGrace(8 * time.Second), delay: 8 * time.Second},
-		"EAGAIN":                   {work: ms, err: syscall.EAGAIN, delay: time.Second},
-		"a broken connection":      {work: ms, err: &net.OpError{Op: "read", Err: errors.New("reset")}, delay: time.Second},
-		"a customer's text":        {work: ms, err: errCoupon, delay: 10 * ms},
-		"text, with WithGrace":     {work: ms, err: errCoupon, option: WithGrace(8 * time.Second), delay: 10 * ms},
-		"text after a hang-up":     {work: 2 * ms, err: errCoupon, hungUp: true, delay: time.Second},
-		"a driver's text":          {work: 300 * ms, err: errors.New("invalid connection"), delay: 3 * time.Second},
-		"a request with a cause":   {work: 300 * ms, err: &url.Error{Op: "Post", Err: errors.New("too slow")}, delay: 3 * time.Second},
-		"the cause of a hang-up":   {work: 2 * ms, err: errHungUp, hungUp: true, delay: time.Second},
-		"a refusal":                {work: time.Second, err: errNoFunds, hungUp: true},
-		"a dial":                   {work: time.Second, err: &url.Error{Op: "Post", Err: errDialTimeout}},
-		"a dial, as text":          {work: time.Second, err: fmt.Errorf("charge: %v", errDialTimeout)},
-		"a dial and a timeout":     {work: time.Second, err: errors.Join(errDialTimeout, timedOut), delay: defaultGrace},
-		"a dial after its ctx":     {work: 6 * time.Second, err: errDialTimeout, hungUp: true, delay: defaultGrace},
-		"NoPendingWrite":           {work: time.Second, err: fmt.Errorf("price: %w", NoPendingWrite(timedOut))},
-		"marked after its ctx":     {work: 6 * time.Second, err: NoPendingWrite(context.Canceled), hungUp: true},
-		"marked, beside a dial":    {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), errDialTimeout)},
-		"marked, beside a refusal": {work: time.Second, err: errors.Join(errNoFunds, NoPendingWrite(timedOut))},
-		"marked, with a sentinel":  {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, NoPendingWrite(timedOut))},
-		"marked, under a text":     {work: time.Second, err: fmt.Errorf("the lookup timed out: %w", NoPendingWrite(timedOut))},
-		"marked, beside its text":  {work: time.Second, err: fmt.Errorf("%v, %w, %w", timedOut, errNoFunds, NoPendingWrite(timedOut)), delay: defaultGrace},
-		"a dial, with a sentinel":  {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, errDialTimeout)},
-		"a dial after a timeout":   {work: time.Second, err: fmt.Errorf("%v; undo: %w", timedOut, errDialTimeout), delay: defaultGrace},
-		"marked, beside a timeout": {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), timedOut), delay: defaultGrace},
+		"an instant timeout":        {work: ms, err: timedOut, delay: time.Second},
+		"a short timeout":           {work: 150 * ms, err: timedOut, delay: 1500 * ms},
+		"a timeout of 500 ms":       {work: 500 * ms, err: timedOut, delay: defaultGrace},
+		"a long timeout":            {work: time.Minute, err: timedOut, delay: defaultGrace},
+		"a short TTL":               {work: ms, err: timedOut, option: WithTTL(6 * time.Second), delay: 400 * ms},
+		"WithGrace":                 {work: ms, err: timedOut, option: WithGrace(8 * time.Second), delay: 8 * time.Second},
+		"EAGAIN":                    {work: ms, err: syscall.EAGAIN, delay: time.Second},
+		"a broken connection":       {work: ms, err: &net.OpError{Op: "read", Err: errors.New("reset")}, delay: time.Second},
+		"a customer's text":         {work: ms, err: errCoupon, delay: 10 * ms},
+		"text, with WithGrace":      {work: ms, err: errCoupon, option: WithGrace(8 * time.Second), delay: 10 * ms},
+		"text after a hang-up":      {work: 2 * ms, err: errCoupon, hungUp: true, delay: time.Second},
+		"a driver's text":           {work: 300 * ms, err: errors.New("invalid connection"), delay: 3 * time.Second},
+		"a request with a cause":    {work: 300 * ms, err: &url.Error{Op: "Post", Err: errors.New("too slow")}, delay: 3 * time.Second},
+		"the cause of a hang-up":    {work: 2 * ms, err: errHungUp, hungUp: true, delay: time.Second},
+		"a refusal":                 {work: time.Second, err: errNoFunds, hungUp: true},
+		"a dial":                    {work: time.Second, err: &url.Error{Op: "Post", Err: errDialTimeout}},
+		"a dial, as text":           {work: time.Second, err: fmt.Errorf("charge: %v", errDialTimeout)},
+		"a dial and a timeout":      {work: time.Second, err: errors.Join(errDialTimeout, timedOut), delay: defaultGrace},
+		"a dial after its ctx":      {work: 6 * time.Second, err: errDialTimeout, hungUp: true, delay: defaultGrace},
+		"NoPendingWrite":            {work: time.Second, err: fmt.Errorf("price: %w", NoPendingWrite(timedOut))},
+		"marked after its ctx":      {work: 6 * time.Second, err: NoPendingWrite(context.Canceled), hungUp: true},
+		"marked, beside a dial":     {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), errDialTimeout)},
+		"marked, beside a refusal":  {work: time.Second, err: errors.Join(errNoFunds, NoPendingWrite(timedOut))},
+		"marked, with a sentinel":   {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, NoPendingWrite(timedOut))},
+		"marked, under a text":      {work: time.Second, err: fmt.Errorf("the lookup timed out: %w", NoPendingWrite(timedOut))},
+		"marked, beside its text":   {work: time.Second, err: fmt.Errorf("%v, %w, %w", timedOut, errNoFunds, NoPendingWrite(timedOut)), delay: defaultGrace},
+		"a dial, with a sentinel":   {work: time.Second, err: fmt.Errorf("%w: %w", errNoFunds, errDialTimeout)},
+		"a dial after a timeout":    {work: time.Second, err: fmt.Errorf("%v; undo: %w", timedOut, errDialTimeout), delay: defaultGrace},
+		"a refusal after a timeout": {work: time.Second, err: fmt.Errorf("%v; undo: %w", timedOut, ErrHeld), delay: defaultGrace},
+		"a dial for a URL's text":   {work: time.Second, err: &url.Error{Op: "Get", URL: "/?timeout=1s", Err: errDialTimeout}},
+		"marked, in a multi-error":  {work: time.Second, err: &multiError{NoPendingWrite(timedOut), errNoFunds}},
+		"a closed connection":       {work: 10 * ms, err: io.EOF, delay: 100 * ms},
+		"marked, beside a timeout":  {work: time.Second, err: errors.Join(NoPendingWrite(timedOut), timedOut), delay: defaultGrace},
 	}
 	inBubbles(t, rows, func(t *testing.T, _ string, r row) {
 		ps := NewPeers(t, 3)
@@ -110,7 +121,7 @@ func TestALockDelayIsLoggedWithItsCauseAndCure(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var logged strings.Builder
 		p := warmPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))))
-		failure := &url.Error{Op: "Get", URL: "https://bank.example/secret", Err: context.DeadlineExceeded}
+		failure := errors.Join(NoPendingWrite(context.Canceled), &url.Error{Op: "Post", URL: "https://bank.example/secret", Err: context.DeadlineExceeded})
 		steadily(100, 0, func(i int) { _ = p.Do(bg, fmt.Sprint(i), failsAfter(150*time.Millisecond, failure)) })
 		require.NoError(t, p.Close())
 		for _, part := range []string{"redlock: lock_delay", "lock_delay=1.5s", "lockdelay_test.go:", "context deadline exceeded", "NoPendingWrite", "omitted=95"} {
@@ -160,7 +171,7 @@ func TestAnErrorWhoseMethodsPanicStillUnlocks(t *testing.T) {
 		} {
 			runOnPeers(t, name+"/"+call, 3, func(t *testing.T, ps Peers) {
 				p := warmPool(t, ps)
-				require.ErrorContains(t, run(t, p), "whose methods panic")
+				require.NotPanics(t, func() { require.ErrorContains(t, run(t, p), "whose methods panic") }, "the panic is passed on")
 				synctest.Wait()
 				require.Zero(t, leftovers(ps), "the lock stays")
 				require.NoError(t, p.Shutdown(timeout(t, time.Second)))

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/redlock/redlock/internal/lazy"
@@ -39,7 +39,7 @@ func InterruptionOf(err error) Interruption {
 		errors.As(err, &timeout) && timeout.Timeout(),
 		socket != nil && slices.Contains([]string{"read", "readfrom", "write", "writeto"}, socket.Op):
 		return Certain
-	case request != nil && request.Op != "parse", interruptionPhrase(err) != "":
+	case request != nil && request.Op != "parse", errors.Is(err, io.EOF), InterruptionPhrase(err) != "":
 		return Suspected
 	}
 	return NotInterrupted
@@ -57,17 +57,11 @@ var endedRPC = lazy.Regexp(`^rpc error: code = (Canceled|DeadlineExceeded) `)
 // IsDial reports whether err itself is the failure to connect, after which nothing was sent. pgx
 // drops the error of package net if that is a timeout.
 func IsDial(err error) bool {
+	if request, ok := err.(*url.Error); ok { // its URL may have a word such as "timeout"
+		err = request.Err
+	}
 	socket, _ := err.(*net.OpError)
 	return socket != nil && socket.Op == "dial" || fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
-}
-
-// NameInterruption returns the phrase of err's text that shows an interruption, or else err's type.
-// Unlike the whole text, that has no secret and no customer's data.
-func NameInterruption(err error) string {
-	if phrase := interruptionPhrase(err); phrase != "" {
-		return strconv.Quote(phrase)
-	}
-	return fmt.Sprintf("an error of type %T", err)
 }
 
 // interruptionPhrases are what drivers, and formatting with %v, leave of an interruption. The list
@@ -85,8 +79,8 @@ var interruptionPhrases = []string{
 // dialTimeout matches a whole error of package net, so that no other timeout is taken for a dial's.
 var dialTimeout = lazy.Regexp(`dial (tcp|unix)[46]?( \S+)?: (lookup \S+( on \S+)?: (read udp \S+: )?)?(i/o timeout|connect: connection timed out)`)
 
-// interruptionPhrase returns the first of interruptionPhrases that err's text has; "" if none.
-func interruptionPhrase(err error) string {
+// InterruptionPhrase returns the first of interruptionPhrases that err's text has; "" if none.
+func InterruptionPhrase(err error) string {
 	text := dialTimeout().ReplaceAllString(strings.ToLower(fmt.Sprint(err)), "")
 	for _, phrase := range interruptionPhrases {
 		if strings.Contains(text, phrase) {

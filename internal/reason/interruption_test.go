@@ -23,10 +23,11 @@ func TestTheTypeOfAnErrorShowsAnInterruption(t *testing.T) {
 		&url.Error{Op: "Post", Err: &net.OpError{Op: "write", Err: syscall.EPIPE}}: Certain,
 		&url.Error{Op: "Post", Err: errors.New("the bank is too slow")}:            Suspected,
 		io.ErrUnexpectedEOF: Suspected, // also of a customer's truncated JSON
+		io.EOF:              Suspected,
 		malformed:           NotInterrupted,
 		&net.OpError{Op: "listen", Err: syscall.EADDRINUSE}: NotInterrupted,
 	} {
-		assert.Equal(t, want, InterruptionOf(fmt.Errorf("pay: %w", err)), err)
+		assert.Equal(t, want, InterruptionOf(fmt.Errorf("%w while paying", err)), err)
 	}
 }
 

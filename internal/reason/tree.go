@@ -25,6 +25,8 @@ func partsOf(err error) []error {
 	switch e := err.(type) {
 	case interface{ Unwrap() []error }:
 		return e.Unwrap()
+	case interface{ WrappedErrors() []error }: // the multi-errors of some libraries
+		return e.WrappedErrors()
 	case interface{ Unwrap() error }:
 		return []error{e.Unwrap()}
 	case interface{ Hidden() error }: // it hides some matches from package errors
