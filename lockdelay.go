@@ -24,11 +24,8 @@ func NoPendingWrite(err error) error {
 	if err == nil {
 		return nil
 	}
-	return markedError{reason.Settled{Err: err}}
+	return reason.Settled{Err: err}
 }
-
-// markedError is the result of NoPendingWrite.
-type markedError struct{ reason.Settled }
 
 // A write that is slow to be answered may also be slow to land, so the lock delay follows the
 // work's time. A fixed delay would let a few short timeouts shut out all other callers.
@@ -42,23 +39,19 @@ const (
 func (l *Lock) lockDelay(run workRun, err error) time.Duration {
 	a := l.acquisition()
 	grace, ran := a.WriteGrace, l.pool.clock.Mono().Sub(run.began)
-	_, unmarked := reason.Split(err, isMarked)
-	_, unsettled := reason.Split(err, isSettled)
 	rest := withoutHarmless(err)
-	shown := reason.InterruptionOf(rest)
-	switch {
-	// The text around a settled error may tell of another write, as in "%v; undo: %w". Around the
-	// user's own mark, it is more likely to describe the marked error.
-	case unmarked == nil, unsettled == nil && shown == reason.NotInterrupted:
+	switch _, unsettled := reason.Split(err, isSettled); {
+	// The text around a settled error may quote the failure of a write, as in "%v; undo: %w".
+	case unsettled == nil && !reason.QuotesDriver(rest):
 		return 0
 	// Not all drivers wrap ctx's error, and the loss of a further lock hides context.Canceled.
-	case run.ctx.Err() != nil, errors.Is(err, ErrLost):
+	case run.ctx.Err() != nil, errors.Is(rest, ErrLost):
 		return grace
 	}
 
 	hungUp := run.hadCaller && l.ctx.Err() != nil
 	var least time.Duration
-	switch {
+	switch shown := reason.InterruptionOf(rest); {
 	// A ctx can end when a write has only just begun, so the work's time is not enough to go by.
 	case shown == reason.Certain, errors.Is(rest, context.Cause(l.ctx)), shown == reason.Suspected && hungUp:
 		if least = grace / leastOfGrace; a.HasWithGrace {
@@ -70,16 +63,11 @@ func (l *Lock) lockDelay(run workRun, err error) time.Duration {
 	return min(max(delayPerWork*min(ran, grace), least), grace)
 }
 
-func isMarked(err error) bool {
-	_, ok := err.(markedError)
-	return ok
-}
-
 // isSettled reports whether err itself leaves no write for the next owner to miss: it has the mark
 // of NoPendingWrite or of package fencesql, or comes from a wait for a further lock.
 func isSettled(err error) bool {
 	switch err.(type) {
-	case markedError, reason.Settled, *QuorumError:
+	case reason.Settled, *QuorumError:
 		return true
 	}
 	return slices.Contains(notBegun, err)

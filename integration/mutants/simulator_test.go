@@ -57,7 +57,7 @@ var simulatorMutants = []mutant{
 	simulatedDelay("ignores the caller's end", " && l.ctx.Err() != nil", " && false", simLateWrite),
 	simulatedDelay("ignores WithGrace", "a.HasWithGrace", "false", simLateWrite),
 	simulatedDelay("follows a dial", " || reason.IsDial(e)", "", simBlocks),
-	simulatedDelay("ignores NoPendingWrite", "return markedError{reason.Settled{Err: err}}", "return err", simBlocks),
+	simulatedDelay("ignores NoPendingWrite", "case reason.Settled, *QuorumError:", "case *QuorumError:", simBlocks),
 	{"simulated order: no call is late",
 		one("wait.go", "ok && !w.Fair &&", "ok && false &&"),
 		check{"integration/sim", simScenario + "late-calls", "a late call is served before one that has time"}},

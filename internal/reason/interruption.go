@@ -64,28 +64,34 @@ func IsDial(err error) bool {
 	return socket != nil && socket.Op == "dial" || fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
 }
 
-// interruptionPhrases are what drivers, and formatting with %v, leave of an interruption. The list
-// is generous, because a missed interruption can lose an update.
-var interruptionPhrases = []string{
+// driverPhrases are what drivers, and formatting with %v, leave of an interruption. The list is
+// generous, because a missed interruption can lose an update.
+var driverPhrases = []string{
 	"context canceled", "code = canceled", "request canceled",
 	"context deadline exceeded", "deadline exceeded", "deadlineexceeded", "deadline_exceeded",
-	"i/o timeout", "timeout", "timed out", "timed_out", "timedout", "time limit",
+	"i/o timeout", "timeout awaiting", "connection timed out",
 	"invalid connection", "bad connection", "closed network connection", "lost connection",
 	"connection lost", "connection reset", "connection closed", "conn closed", "forcibly closed",
 	"broken pipe", "unexpected eof", ": eof", "transport is closing", "server sent goaway",
 	"signal: killed", "signal: terminated", "signal: interrupt", // exec.CommandContext
 }
 
+// commonPhrases are those that people also write when they wrap an error.
+var commonPhrases = []string{"timeout", "timed out", "timed_out", "timedout", "time limit"}
+
 // dialTimeout matches a whole error of package net, so that no other timeout is taken for a dial's.
 var dialTimeout = lazy.Regexp(`dial (tcp|unix)[46]?( \S+)?: (lookup \S+( on \S+)?: (read udp \S+: )?)?(i/o timeout|connect: connection timed out)`)
 
-// InterruptionPhrase returns the first of interruptionPhrases that err's text has; "" if none.
+// InterruptionPhrase returns the phrase of err's text that shows an interruption; "" if none does.
 func InterruptionPhrase(err error) string {
 	text := dialTimeout().ReplaceAllString(strings.ToLower(fmt.Sprint(err)), "")
-	for _, phrase := range interruptionPhrases {
+	for _, phrase := range slices.Concat(driverPhrases, commonPhrases) {
 		if strings.Contains(text, phrase) {
 			return phrase
 		}
 	}
 	return ""
 }
+
+// QuotesDriver reports whether err's text shows an interruption in the words of a driver.
+func QuotesDriver(err error) bool { return slices.Contains(driverPhrases, InterruptionPhrase(err)) }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestTheTypeOfAnErrorShowsAnInterruption(t *testing.T) {
-	_, malformed := url.Parse("%")
+	malformed := &url.Error{Op: "parse", URL: "%", Err: url.EscapeError("%")}
 	for err, want := range map[error]Interruption{
 		context.Canceled:       Certain,
 		os.ErrDeadlineExceeded: Certain,
