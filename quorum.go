@@ -99,13 +99,18 @@ func (p *Pool) isQuarantined(predecessor string) bool {
 // newAcquire makes the first round of an attempt. Each attempt has its own owner token, so that a
 // late release cannot free the keys of the next attempt.
 func (p *Pool) newAcquire(spec *lease.Spec) *lease.Round {
+	return lease.Acquire(p.env, spec, p.newOwner(spec))
+}
+
+// newOwner returns the owner token for an attempt that begins now.
+func (p *Pool) newOwner(spec *lease.Spec) string {
 	now := p.clock.Mono()
 	p.nodes.Use(now)
 	owner := token.New(p.nodes.Fences.Time(now), spec.Label)
 	if spec.Polls {
 		owner = token.Polling(owner)
 	}
-	return lease.Acquire(p.env, spec, owner)
+	return owner
 }
 
 // decide waits for the answers to the acquire round r, and returns the lock if the attempt wins.
@@ -121,9 +126,7 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	// 2. Agree on a fencing token. If too few nodes answered the same number, another round raises
 	// their counters, so that the next owner gets a higher token.
 	if raise := r.SettleFence(); raise != nil {
-		p.report.counters.raised.Add(1)
-		r = p.ask(raise)
-		gaveUp = p.await(ctx, r, stop)
+		r, gaveUp = p.raiseFence(ctx, raise, stop)
 	}
 
 	// 3. For WithOnce, make the keys last for its whole duration (the hold). Without that, the
@@ -158,6 +161,12 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	return nil, err
 }
 
+// raiseFence sends the round from SettleFence, and returns it with await's error.
+func (p *Pool) raiseFence(ctx context.Context, raise *lease.Round, stop <-chan struct{}) (*lease.Round, error) {
+	p.report.counters.raised.Add(1)
+	return raise, p.await(ctx, p.ask(raise), stop)
+}
+
 // startRelease sends the release of an ended acquisition to every node that may ever have had its
 // keys, and returns the round without waiting. A node that has not answered may still apply the
 // acquire, so the transport repeats the release until the acquire is too old to be applied.
@@ -175,13 +184,16 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 	signalVerdict(r, done)
 
 	// A release also carries an action on the nodes' queues of waiters, such as to join or leave.
-	// Nodes that the release skips may need that action too, and get it through PassOn.
-	requests := p.newRequests()
+	// Nodes that the release skips may need that action too, and get it through PassOn. So do all
+	// nodes if the release passes keys to a follower instead.
+	requests, passes := p.newRequests(), r.Next.Passes()
 	send := func(action protocol.Action) {
-		r.Next = action
+		if !passes {
+			r.Next = action
+		}
 		p.enqueue(r, requests)
 		for i := range p.nodes.All {
-			if queues.AllNodes && !r.Asks(i) {
+			if passes && action != (protocol.Action{}) || !passes && queues.AllNodes && !r.Asks(i) {
 				p.nodes.PassOn(i, a.Keys(), action)
 			}
 		}
@@ -193,6 +205,9 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 		p.lines.LockEnded(a.Keys(), a.Mode == lease.Shared, queues.Action, send)
 	} else {
 		send(queues.Action)
+	}
+	if queues.Gate != nil {
+		queues.Gate.Open()
 	}
 	p.nodes.Wake()
 	return r

@@ -248,7 +248,7 @@ func (l *Lock) run(work context.Context, cancel context.CancelCauseFunc, fn func
 		err = l.endWork(work, result)
 	}()
 	l.handle.Bind(cancel)
-	return l.watchWork(work, fn)
+	return l.watchWork(l.acquisition().WorkContext(work), fn)
 }
 
 // watchWork calls fn, and warns if fn is still running a TTL after ctx has ended. Nothing can stop

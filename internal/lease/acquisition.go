@@ -22,6 +22,7 @@ type Acquisition struct {
 
 	mu       sync.Mutex // guards the fields below, and the acquisition's rounds and handles
 	phase    phase
+	orphaned bool           // the lock is a follower, and its predecessor was lost
 	coverage coverage       // what has been reported about the nodes that lack the lock
 	fence    uint64         // fencing token: a proposal or 0 until SettleFence; read-only once held
 	epoch    protocol.Epoch // when the first request left

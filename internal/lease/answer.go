@@ -13,6 +13,7 @@ type Reply struct {
 	protocol.Answer
 	Node       int
 	Resent     bool  // the request was sent twice, so the first copy may still be applied
+	Passes     bool  // the request was a release that passes keys to a follower
 	LastSecond int64 // last second, by the server's clock, in which the request may be applied
 }
 
@@ -39,6 +40,7 @@ func (r *Round) Answered(v *Reply) Effects {
 	}
 	r.discountEvicted(v)
 	r.attribute(v)
+	r.discountUnpassed(v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(v.Node) {
 		v.Kind = protocol.Granted
 		r.bridged++
@@ -57,6 +59,7 @@ func (r *Round) Answered(v *Reply) Effects {
 		e = a.lose(loss)
 		e.Decided = decided
 	}
+	e.LostFollower = a.tellFollower(v)
 	e.LastAnswer = r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || e.LastAnswer && r.Op.MayCreate()
 
@@ -170,7 +173,7 @@ func (r *Round) record(v *Reply) {
 	}
 	g.note(v.Kind, a.proof.backdate(*cmp.Or(r.countsFrom, &ballot.sentAt), ballot.sentAt, r.TTL))
 	if b := a.bid; b != nil {
-		if r.kind == acquiring {
+		if r.kind == acquiring || r.kind == following {
 			b.pending--
 		}
 		switch {

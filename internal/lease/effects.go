@@ -28,8 +28,9 @@ type Effects struct {
 	Await chan struct{}
 
 	// Only from Answered, for the node that has answered.
-	Queue      QueueChange
-	LastAnswer bool // no other request of the round is under way
+	Queue        QueueChange
+	LastAnswer   bool         // no other request of the round is under way
+	LostFollower *Acquisition // its NextDue is now, because its predecessor was lost
 }
 
 // Report is the event that tells how a lock has ended. Each lock that had a handle gets exactly

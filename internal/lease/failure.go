@@ -31,9 +31,9 @@ type Failure struct {
 
 // Denial says whether an acquire has failed because others have the keys.
 type Denial struct {
-	Held     bool // the denials alone rule out a quorum
-	Outvoted bool // not Held, but the nodes that denied would have completed a quorum
-	Key      int  // the index of the key to wait for
+	Held     bool  // the denials alone rule out a quorum
+	Outvoted bool  // not Held, but the nodes that denied would have completed a quorum
+	Key      int32 // the index of the key to wait for
 }
 
 // newFailure copies a failed round. For an acquire it also works out whether others have the keys,
@@ -42,7 +42,7 @@ func newFailure(r *Round) *Failure {
 	a, t := r.Acquisition, r.tally
 	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: a.Resources(), Need: t.need, Granted: t.granted,
 		Ballots: slices.Clone(r.votes), Begun: r.begun, OnceNotStored: r.kind == storingOnce}
-	f.Key = r.votes.obstacle(r.firstKey, a.Fair)
+	f.Key = int32(r.votes.obstacle(r.firstKey, a.Fair))
 	if f.PartOf != protocol.Acquire || f.OnceNotStored {
 		f.Unfenced = f.OnceNotStored && r.verdict != Won && t.silent > 0 && t.nodes-t.silent >= a.env.K
 		return f

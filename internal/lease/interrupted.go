@@ -67,6 +67,7 @@ func (a *Acquisition) keepForWrite(now clock.Instant, d time.Duration) time.Dura
 	if a.phase != held || a.Mode != Exclusive || a.Permits > 0 || d <= max(0, p.keep().left(now)) {
 		return 0
 	}
+	a.gates().next.dismiss()
 	p.long = cmp.Or(p.long, &longKeys{})
 	p.long.keep, p.long.lockDelay = Span{now, d}, d
 	return d

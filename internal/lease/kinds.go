@@ -31,6 +31,7 @@ const (
 	acquiring      roundKind = iota // takes free keys
 	handingOff                      // moves the keys of a held lock to a token in transit
 	adopting                        // takes the keys from a token in transit
+	following                       // takes free keys, and counts those of a holder, see follow.go
 	raising                         // completes an acquire whose nodes answered different fences
 	raisingAdopted                  // the same for an adoption, which must not set a missing key
 	storingOnce                     // completes an acquire with WithOnce: stores the minimum hold
@@ -50,6 +51,7 @@ var roundKinds = [...]struct {
 	acquiring:      {protocol.Acquire, protocol.Acquire, byQuorum},
 	handingOff:     {protocol.Handoff, protocol.Acquire, byMajority},
 	adopting:       {protocol.Adopt, protocol.Acquire, byMajority},
+	following:      {protocol.Follow, protocol.Acquire, byQuorum},
 	raising:        {protocol.Renew, protocol.Acquire, byQuorum},
 	raisingAdopted: {protocol.Prolong, protocol.Acquire, byMajority},
 	storingOnce:    {protocol.Renew, protocol.Acquire, byMajority},

@@ -38,11 +38,15 @@ type trouble struct {
 
 func (t *trouble) hasGrace() bool { return t != nil && t.grace != nil }
 
-// CheckDeadline ends a lock whose deadline has passed. Shortly before, if the lock has WithGrace,
-// it cancels the handles' contexts. isHeld is also true if only the minimum hold remains.
+// CheckDeadline ends a lock whose deadline has passed, or that has followed a lost lock. Shortly
+// before the deadline, if the lock has WithGrace, it cancels the handles' contexts. isHeld is also
+// true if only the minimum hold remains.
 func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.isOrphan() {
+		return a.lose(a.seenLoss), false
+	}
 	now := a.env.Clock.Now()
 	if a.phase != held || a.proof.remaining(now) > 0 || a.proof.awaitsUnlock() {
 		if a.graceIn(now) <= 0 {
@@ -186,11 +190,17 @@ func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 // it, so that no Unlock returns nil while the renewal is unfinished.
 func (r *Round) noteLoss() {
 	if a := r.Acquisition; a.seenLoss == nil && r.evidence().isLost() {
-		a.seenLoss = newLoss(a, Loss{Reason: r.lossReason()})
-		for h := a.handles; h != nil; h = h.next {
-			h.loss = a.seenLoss
-		}
+		a.seeLoss(Loss{Reason: r.lossReason()})
 	}
+}
+
+// seeLoss records a loss that has not ended the lock yet, and dismisses the lock's follower.
+func (a *Acquisition) seeLoss(loss Loss) {
+	a.seenLoss = newLoss(a, loss)
+	for h := a.handles; h != nil; h = h.next {
+		h.loss = a.seenLoss
+	}
+	a.gates().next.dismiss()
 }
 
 // evidence returns the tally that decides whether the lock is lost.

@@ -17,6 +17,7 @@ type QueueUpdate struct {
 	Action   protocol.Action // travels with the release
 	AllNodes bool            // also tell skipped nodes, which may have offered us the keys by now
 	WasHeld  bool            // the lock was held: this process's next waiter may replace Action
+	Gate     *Gate           // not nil: the release passes keys to a follower, and must open this
 
 	// A denied MultiLock waits in the queues of these keys, with this place. The nodes that granted
 	// its acquire have yet to be told.
@@ -35,7 +36,7 @@ func (b *bid) queueUpdate(mode Mode, keys []string) QueueUpdate {
 		return u
 	case b.predecessor != "" && mode != InTransit: // a failed adoption
 		return QueueUpdate{Action: protocol.GiveBack(b.predecessor)}
-	case b.Place == protocol.NoPlace:
+	case b.Place == protocol.NoPlace, b.run != nil: // a follower's round changes no queue
 		return QueueUpdate{}
 	case !b.denial.Held && !b.denial.Outvoted:
 		// Too few nodes answer. At the head of a queue, this call would only delay others.

@@ -86,6 +86,8 @@ func (h *Handle) IsReleased() bool {
 // release, and K free nodes win the round. But a node whose server has moved since the acquire is
 // asked, because the server may have got the keys under another node's name. If the keys are to
 // expire with a minimum hold (keysStay), all nodes are skipped.
+//
+// If the round's Next is set, it passes keys to a follower, and the sender must not replace it.
 func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -114,6 +116,7 @@ func (a *Acquisition) Release() (*Round, QueueUpdate) {
 			}
 		}
 	}
+	update.Gate = a.passKeys(r)
 	r.conclude()
 	return r, update
 }

@@ -21,9 +21,15 @@ const (
 // Renewal makes a round that renews the lock on all nodes. The keys normally get a TTL from now,
 // and with ToExtend a whole lease. ToConfirm and ToSpread must not prolong a fixed lease, so they
 // ask only for its rest. ToSpread copies the lock to all nodes before a handoff.
+//
+// Both also dismiss a follower: a handoff moves the keys on which it relies, and ReserveFence may
+// reserve its fencing token.
 func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if purpose == ToConfirm || purpose == ToSpread {
+		a.gates().next.dismiss()
+	}
 	switch p := &a.proof; {
 	case purpose == ToExtend:
 		r = newRenewal(a, p.Life())

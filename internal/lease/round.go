@@ -126,6 +126,10 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 	if r.Op.MayCreate() && (a.phase > held || tooLate || r.isSuperseded()) {
 		return false
 	}
+	// Behind the holder's lock delay, this request would give its keys a whole TTL again.
+	if r.kind == following && a.gates().own.IsDismissed() {
+		return false
+	}
 	if !r.begun {
 		r.begun, r.start = true, now
 		if r.Op.Acquires() && a.phase == asking {

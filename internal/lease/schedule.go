@@ -90,7 +90,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 	if a.phase == held && p.awaitsUnlock() { // FinishHold reschedules the lock
 		at = clock.Never
 	}
-	if a.mayForgetHold() {
+	if a.mayForgetHold() || a.isOrphan() {
 		at = now.Mono
 	}
 	if p.resized() != nil && !p.Fixed { // the renewal may have been planned before ExtendFor

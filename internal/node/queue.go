@@ -15,12 +15,13 @@ const (
 )
 
 // laneOf returns a request's lane. A handoff keeps its order with the renewals of both its tokens,
-// and with the release that undoes it.
+// and with the release that undoes it. A release that passes keys on stays ahead of all that their
+// follower sends afterwards.
 func laneOf(q *protocol.Question) lane {
 	switch {
-	case q.Op == protocol.Acquire:
+	case q.Op == protocol.Acquire, q.Op == protocol.Follow:
 		return acquires
-	case q.Op.MayCreate() && q.Op != protocol.Hold, q.Next.GivesBack():
+	case q.Op.MayCreate() && q.Op != protocol.Hold, q.Next.GivesBack(), q.Next.Passes():
 		return renewals
 	}
 	return releases

@@ -17,7 +17,7 @@
 -- The same token twice is granted twice, so a request whose reply was cut off can be sent again; but with another fence, for the first
 -- copy may have failed before it wrote its counter.
 
--- acquire returns the reply, and the fence if it is granted. It also serves ADOPT and HANDOFF, see handoff.lua.
+-- acquire returns the reply, and the fence if it is granted. It also serves ADOPT and HANDOFF (handoff.lua), and FOLLOW (follow.lua).
 function acquire(op, at, first, last, micros, votes, refusal, fence)
   local token, ttl, proposal, place = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3], ARGV[at + 4]
   local standing = string.byte(place)
@@ -30,6 +30,8 @@ function acquire(op, at, first, last, micros, votes, refusal, fence)
     refusal = refusal or NO_VOTE
   elseif not fence then
     refusal = DAMAGED
+  elseif op == FOLLOW then
+    refusal = follow(first, last, token, ttl, ARGV[at + 4])
   elseif op ~= ACQUIRE then
     refusal = takeOver(op, first, last, token, ttl, ARGV[at + 4])
   elseif string.byte(token) == READER_BYTE then

@@ -14,6 +14,7 @@ const (
 	Acquire Op = iota // takes keys that are free, or offered to its place or a later one
 	Adopt             // takes keys from another token, and may give them back
 	Handoff           // takes keys from another token for good; their expiry may get shorter
+	Follow            // takes the free keys, and counts those that a holder in this pool will pass on
 
 	Renew    // extends keys, and sets missing ones again
 	Prolong  // extends keys, but never sets a missing one
@@ -29,7 +30,7 @@ const (
 )
 
 var opNames = [...]string{
-	Acquire: "acquire", Adopt: "adopt", Handoff: "handoff",
+	Acquire: "acquire", Adopt: "adopt", Handoff: "handoff", Follow: "follow",
 	Renew: "renew", Prolong: "prolong", Lengthen: "lengthen", Hold: "hold", Shorten: "shorten",
 	Release: "release", Unlock: "unlock",
 	Pass: "release", Peek: "peek",
@@ -42,7 +43,7 @@ func (o Op) String() string { return opNames[o] }
 // logs name the family.
 func (o Op) Family() Op {
 	switch o {
-	case Adopt, Handoff:
+	case Adopt, Handoff, Follow:
 		return Acquire
 	case Prolong, Lengthen, Hold, Shorten:
 		return Renew

@@ -9,6 +9,7 @@
 --             RETAKE place     our next acquire follows at once: leave the key to it, unless another process has an earlier place
 --             KEEP place       only offer a missing key to the place, or prolong that offer
 --             GIVE_BACK token  undo an ADOPT, see handoff.lua
+--             PASS_TO 01 token give keys to a follower's token, see follow.lua. A digit for each key says whether: 0 frees it
 --
 -- Replies
 --   RELEASED   no key holds the token any more
@@ -17,17 +18,24 @@
 --              the server votes
 
 function release(op, at, first, last, own)
-  local token, action, verb, place = ARGV[at + 1], ARGV[at + 2], nil, NO_PLACE
+  local token, action, verb, place, passes = ARGV[at + 1], ARGV[at + 2], nil, NO_PLACE, nil
   if action ~= '' then
     verb, place = string.sub(action, 1, 1), string.sub(action, 2)
+    if verb == PASS_TO then
+      passes = place
+      verb, place = nil, NO_PLACE
+    end
   end
   local reply, loss = RELEASED, nil
   for i = first, last do
     local key, outcome = KEYS[i], nil
     local value = redis.pcall('GETRANGE', key, '0', VALUE_END) or ''
     local ours = value == token and token ~= '' and token ~= SHARED
-    local queue = ours and not verb and redis.pcall('ZRANGE', own .. QUEUE .. key, '0', '0')
-    if queue and not (queue[1] or queue.err) then -- the uncontended case
+    local passed = passes and ours and string.sub(passes, i - first + 1, i - first + 1) == '1'
+    local queue = ours and not (verb or passed) and redis.pcall('ZRANGE', own .. QUEUE .. key, '0', '0')
+    if passed then
+      outcome = passKey(key, string.sub(passes, last - first + 2))
+    elseif queue and not (queue[1] or queue.err) then -- the uncontended case
       local deleted = redis.pcall('DEL', key)
       outcome = deleted ~= 1 and errorOf(deleted) or RELEASED
     else

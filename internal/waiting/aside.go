@@ -32,7 +32,7 @@ func (c *Call) awaitTurnAside(ctx context.Context) error {
 		case <-c.stop:
 		}
 	}
-	return c.ended(ctx)
+	return c.Ended(ctx)
 }
 
 // refusedAside is Refused for a call that stands aside. The call pauses, unless it may never find

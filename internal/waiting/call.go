@@ -48,6 +48,8 @@ type Call struct {
 	unreported bool
 	// shares says that it has a part in the read lock of another call, and is in no line any more.
 	shares bool
+	// run is the locks that it follows, one after another; zero unless it is a follower.
+	run streak
 	// wake receives when another goroutine has set asking or shares; nil until the call has to
 	// sleep.
 	wake chan struct{}
@@ -62,6 +64,10 @@ type Caller interface {
 	// already have. The call is woken afterwards. If that cannot be done without blocking, it may
 	// leave the acquire to the call's own goroutine.
 	AskAhead(place protocol.Place)
+	// Follow is AskAhead for a call that is to get keys of the lock that was just passed to Won.
+	// place is that of its line. Follow returns false, and sends nothing, if the call cannot follow
+	// that lock. If the round fails, the call reports that with Unfollow instead of Refused.
+	Follow(won any, place protocol.Place) bool
 	// Contended returns how long the rounds of rivals may go on, if they have split the vote of the
 	// call's last round; otherwise 0.
 	Contended() time.Duration
@@ -164,7 +170,7 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	c.awaitsTurn = true
-	l, ended, now := c.line, c.ended(ctx), ls.Clock.Mono()
+	l, ended, now := c.line, c.Ended(ctx), ls.Clock.Mono()
 	switch {
 	case c.asking || c.shares:
 		// This holds even if ctx has ended: the caller has to release what that round is granted.
@@ -185,8 +191,8 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	return c.asking, nil
 }
 
-// ended returns why the call has to give up; nil if it may go on waiting.
-func (c *Call) ended(ctx context.Context) error {
+// Ended returns why the call has to give up; nil if it may go on waiting.
+func (c *Call) Ended(ctx context.Context) error {
 	select {
 	case <-c.stop:
 		return ErrClosed
@@ -205,7 +211,7 @@ func (c *Call) wakeUp() {
 
 // Won removes a call that has got its lock from its line, if it is in one. lock is for Last and
 // Caller.Share. The next call of the line waits until that lock ends (unlock.go), except among
-// readers, who share it.
+// readers, who share it, and unless it can follow (follow.go).
 func (c *Call) Won(lock any) {
 	ls, l := c.lines, c.line
 	if ls == nil {
@@ -217,6 +223,7 @@ func (c *Call) Won(lock any) {
 	if l.streak.locks++; l.streak.locks == 1 && len(l.calls) > 1 {
 		l.streak.since = ls.Clock.Mono()
 	}
+	isBusy := len(l.calls) > 1 || l.queued || c.run.locks > 0
 	l.heldHere, l.queued, l.last.result, l.probes = !l.reads, false, lock, nil
 	l.offers.wait, l.timing.recallAfter = firstOfferWait, 0
 	l.remove(c)
@@ -226,6 +233,9 @@ func (c *Call) Won(lock any) {
 		l.admitReaders(c.caller.Group(), lock)
 	case c.expires && l.calls[0].fair:
 		l.queueNextCall()
+	}
+	if isBusy && !l.reads {
+		ls.chooseFollower(c.run, l.keys, lock)
 	}
 }
 
@@ -271,7 +281,11 @@ func (c *Call) Refused(r Refusal) {
 	}
 	contested := r.Outvoted || keyChanged && !c.fair // see offers.areNews
 	l.offers.areNews = l.offers.areNews || !contested
+	ls.blocked.remove(c)
 	l.last = lastRound{result: r.Why, key: r.Key, behindWaiter: r.Behind}
+	if r.Held && len(l.keys) > 1 {
+		ls.blocked.add(c, now)
+	}
 	c.asking, c.unreported, l.queued, l.reservation.yielded = false, false, true, false
 
 	// 2. Plan the next round. If a wake-up can be relied on, and the key is not about to expire,

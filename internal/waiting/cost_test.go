@@ -52,10 +52,11 @@ type loneCall struct {
 	keys [1]string
 }
 
-func (*loneCall) AskAhead(protocol.Place)  {}
-func (*loneCall) Contended() time.Duration { return 0 }
-func (*loneCall) Group() any               { return nil }
-func (*loneCall) Share(any) bool           { return false }
+func (*loneCall) AskAhead(protocol.Place)         {}
+func (*loneCall) Contended() time.Duration        { return 0 }
+func (*loneCall) Follow(any, protocol.Place) bool { return false }
+func (*loneCall) Group() any                      { return nil }
+func (*loneCall) Share(any) bool                  { return false }
 
 func (c *loneCall) lock(ls *Lines) {
 	*c = loneCall{keys: [1]string{"a"}}

@@ -36,6 +36,9 @@ func (r *Rank) lateAt() clock.Mono {
 	return r.Deadline.Add(-min(r.Deadline.Sub(r.Since)/lateShare, longestLate))
 }
 
+// isLate returns whether the call is late, even if TurnsLate has not found that yet.
+func (r *Rank) isLate(now clock.Mono) bool { return r.late || now >= r.lateAt() }
+
 // TurnsLate returns true once, when it finds the call late. Only then does the call's rank fall, so
 // a list stays sorted if its owner moves each call for which TurnsLate returns true.
 func (r *Rank) TurnsLate(now clock.Mono) bool {

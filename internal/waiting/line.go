@@ -108,6 +108,9 @@ func (l *line) remove(c *Call) {
 	i := slices.Index(l.calls, c)
 	l.calls = slices.Delete(l.calls, i, i+1)
 	l.lines.uncountWaiter(l.keys)
+	if len(l.keys) > 1 {
+		l.lines.blocked.remove(c)
+	}
 	if len(l.calls) == 0 {
 		l.drop()
 	}

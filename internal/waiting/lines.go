@@ -63,6 +63,7 @@ type Lines struct {
 	// such requests are handed to the nodes under mu, which a new call has to take before it asks.
 	mu        sync.Mutex
 	lines     map[lineID]*line
+	blocked   blockedCalls
 	listeners map[protocol.Waiter]Listener
 	// waiters is how many calls wait for each key; kept only if MaxWaiters limits that.
 	waiters       map[string]int
@@ -76,7 +77,7 @@ func New(o Options) *Lines {
 	_, _ = rand.Read(bits[:]) // does not fail
 	patience := protocol.Patience(o.Nodes.BaseTimeout())
 	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
-		listeners: map[protocol.Waiter]Listener{}, waiters: map[string]int{}}
+		blocked: blockedCalls{}, listeners: map[protocol.Waiter]Listener{}, waiters: map[string]int{}}
 	ls.subscriptions.worksFrom = slices.Repeat([]clock.Mono{clock.Never}, o.N)
 	if o.Polls {
 		ls.name = ls.name.Polling()

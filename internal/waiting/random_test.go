@@ -200,9 +200,10 @@ type request struct {
 	askedAhead bool // for the present turn
 }
 
-func (*request) Contended() time.Duration { return 0 }
-func (*request) Group() any               { return nil }
-func (*request) Share(any) bool           { return false }
+func (*request) Contended() time.Duration        { return 0 }
+func (*request) Follow(any, protocol.Place) bool { return false }
+func (*request) Group() any                      { return nil }
+func (*request) Share(any) bool                  { return false }
 
 func (r *request) AskAhead(protocol.Place) {
 	r.askedAhead = true

@@ -180,9 +180,10 @@ type caller struct {
 	askedAhead bool // for the present turn
 }
 
-func (c *caller) Contended() time.Duration { return c.contended }
-func (*caller) Group() any                 { return nil }
-func (*caller) Share(any) bool             { return false }
+func (c *caller) Contended() time.Duration      { return c.contended }
+func (*caller) Follow(any, protocol.Place) bool { return false }
+func (*caller) Group() any                      { return nil }
+func (*caller) Share(any) bool                  { return false }
 
 func (c *caller) AskAhead(place protocol.Place) {
 	c.askedAhead = true

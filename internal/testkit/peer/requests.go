@@ -26,6 +26,7 @@ func Requests(args []string) int {
 // is counted and fails.
 var operations = map[string]operation{
 	protocol.Acquire.String():  {protocol.Acquire, 4, "acquire"},
+	protocol.Follow.String():   {protocol.Follow, 4, "acquire"},
 	protocol.Adopt.String():    {protocol.Adopt, 4, "adopt"},
 	protocol.Handoff.String():  {protocol.Handoff, 4, "adopt"},
 	protocol.Renew.String():    {protocol.Renew, 3, "renew"},

@@ -52,7 +52,7 @@ var (
 	ofRenew   = map[int64]string{-2: " no vote", -1: " late", 0: " not ours", 1: " ours", 2: " refilled", 3: " ours, no vote", 4: " revoked"}
 	ofRelease = map[int64]string{-1: " no queues", 0: " released"}
 	meanings  = map[string]map[int64]string{
-		"acquire": ofAcquire, "adopt": ofAcquire, "handoff": ofAcquire, "renew": ofRenew, "prolong": ofRenew, "lengthen": ofRenew, "hold": ofRenew,
+		"acquire": ofAcquire, "adopt": ofAcquire, "handoff": ofAcquire, "follow": ofAcquire, "renew": ofRenew, "prolong": ofRenew, "lengthen": ofRenew, "hold": ofRenew,
 		"shorten": ofRenew,
 		"release": ofRelease, "unlock": ofRelease,
 	}

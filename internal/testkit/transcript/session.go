@@ -94,7 +94,7 @@ func (s *Session) command(args []string) {
 // the defaults shown:
 //
 //	acquire KEY,KEY... TOKEN ttl=10000 fence=#700 stripes=7,7... place=
-//	adopt, handoff           the same, with from= instead of place=
+//	adopt, handoff, follow   the same, with from= instead of place=
 //	renew, prolong           the same without place=, and with ttl=20000
 //	release, unlock KEY,KEY... TOKEN action=
 //	peek KEY,KEY...
@@ -121,7 +121,7 @@ type request struct {
 }
 
 var arguments = map[string]string{
-	"acquire": "token ttl fence place", "adopt": "token ttl fence from", "handoff": "token ttl fence from",
+	"acquire": "token ttl fence place", "adopt": "token ttl fence from", "handoff": "token ttl fence from", "follow": "token ttl fence from",
 	"renew": "token ttl fence", "prolong": "token ttl fence", "lengthen": "token ttl fence", "hold": "token ttl fence",
 	"shorten": "token ttl fence serial", "release": "token action", "unlock": "token action", "peek": "",
 }

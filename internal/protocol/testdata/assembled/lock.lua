@@ -10,28 +10,29 @@ local function _f(_n)
 
 
 
+
 local rollCalled
 local own=string.sub(KEYS[#KEYS],1,-#"node" - 1)
-local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
+local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
 _f=function(_n)
 local _g=_defined[_n]
 if not _g then
-if _n<26 then if _n<13 then if _n<7 then if _n<4 then if _n<2 then _g=function(deadline)
+if _n<27 then if _n<14 then if _n<7 then if _n<4 then if _n<2 then _g=function(deadline)
 local key=own .. "clock"
 if deadline<=0 then
-local err=_f(50)(redis.pcall('SET',key,'','XX','PXAT','1'))
+local err=_f(52)(redis.pcall('SET',key,'','XX','PXAT','1'))
 return err and 0 or 1,err
 end
-local err=redis.pcall('SET',key,'','PXAT',_f(49)(deadline)).err
+local err=redis.pcall('SET',key,'','PXAT',_f(51)(deadline)).err
 if err then
 redis.pcall('DEL',key)
-if redis.pcall('SET',key,'','PXAT',_f(49)(deadline)).err then
+if redis.pcall('SET',key,'','PXAT',_f(51)(deadline)).err then
 return 0,err
 end
 end
 local left=redis.pcall('PTTL',key)
 redis.pcall('DEL',key)
-if _f(50)(left) then
+if _f(52)(left) then
 return 0,left.err
 end
 return (deadline - math.max(left,0)) * 1000,err
@@ -64,20 +65,20 @@ replies[i]=micros and 1 or 0
 end
 return replies
 end else if _n<6 then _g=function(first,last,token,ttl,place,standing)
-local replaced,obstacle,value,left=_f(45)(first,last,token,place)
+local replaced,obstacle,value,left=_f(47)(first,last,token,place)
 if standing and replaced then
-obstacle,value,left=_f(27)(first,last,replaced,place)
+obstacle,value,left=_f(29)(first,last,replaced,place)
 end
 if obstacle then
-local holder=value=="&readers" and _f(22)(KEYS[obstacle]) or value
+local holder=value=="&readers" and _f(24)(KEYS[obstacle]) or value
 return value.err or {obstacle - first+1,left,holder,_f(6)(obstacle,first,last,place,standing)}
 end
 for i=first,last do
 local err
 if replaced and replaced[i] then
-err=_f(32)(KEYS[i],replaced[i],token,ttl,place)
+err=_f(34)(KEYS[i],replaced[i],token,ttl,place)
 else
-err=_f(47)(KEYS[i],ttl)
+err=_f(49)(KEYS[i],ttl)
 end
 if err then
 return err
@@ -86,21 +87,21 @@ end
 end else _g=function(obstacle,first,last,place,standing)
 for i=first,last do
 if i~=obstacle and standing==113 then
-_f(25)(KEYS[i],_f(35)(place))
+_f(27)(KEYS[i],_f(37)(place))
 elseif i~=obstacle and standing then
-_f(23)(KEYS[i],place,standing)
+_f(25)(KEYS[i],place,standing)
 end
 end
-return _f(23)(KEYS[obstacle],place,standing)
+return _f(25)(KEYS[obstacle],place,standing)
 end end end end else if _n<10 then if _n<8 then _g=function(token,serial,micros)
 local note,lastSecond=own .. "shortened:" .. serial .. ':' .. token,ARGV[3+ARGV[1]]
-local lasts=_f(49)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
+local lasts=_f(51)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
 if redis.pcall('PEXPIRE',note,lasts)==1 then
 return "lengthen"
 end
 return "hold",redis.pcall('SET',note,'1','PX',lasts).err
 end else if _n<9 then _g=function(first,last,token,ttl,votes)
-local replaced,obstacle,value=_f(45)(first,last,token,"0")
+local replaced,obstacle,value=_f(47)(first,last,token,"0")
 if obstacle then
 return _f(10)(value,token,votes)
 end
@@ -115,7 +116,7 @@ if not replaced then
 return nil,false
 end
 for i=first,last do
-local err=replaced[i] and _f(32)(KEYS[i],replaced[i],token,ttl,"0")
+local err=replaced[i] and _f(34)(KEYS[i],replaced[i],token,ttl,"0")
 if err then
 return err
 end
@@ -125,43 +126,43 @@ end else _g=function(key,micros)
 local ends=redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1','WITHSCORES')[2]
 local left=ends and ends - math.floor(micros / 1000)+1
 if left and left<redis.call('PTTL',key) then
-redis.pcall('PEXPIRE',key,_f(49)(left))
+redis.pcall('PEXPIRE',key,_f(51)(left))
 end
-end end end else if _n<11 then _g=function(value,token,votes)
-if value.err and not _f(51)(value.err) then
+end end end else if _n<12 then if _n<11 then _g=function(value,token,votes)
+if value.err and not _f(53)(value.err) then
 return value.err
 end
-local loss=value.err and 0 or _f(46)(token,value)
+local loss=value.err and 0 or _f(48)(token,value)
 return (votes or loss==4) and loss or (-2)
-end else if _n<12 then _g=function(key,value,ours,token,verb,place)
+end else _g=function(key,value,ours,token,verb,place)
 if value.err then
-return _f(51)(value.err) and 0 or value.err,0
+return _f(53)(value.err) and 0 or value.err,0
 end
 local offered,refused,later
 if verb=="*" then
-if _f(33)(value,place) then
+if _f(35)(value,place) then
 redis.pcall('PEXPIRE',key,"200")
 else
 redis.pcall('SET',key,place,'NX','PX',"200")
 end
 return 0
 elseif verb=="+" then
-_f(23)(key,place)
+_f(25)(key,place)
 elseif verb=="-" then
-refused=_f(25)(key,_f(35)(place))
+refused=_f(27)(key,_f(37)(place))
 end
 local loss
 if value=="&readers" then
 local err
-ours,loss,err=_f(21)(key,token)
+ours,loss,err=_f(23)(key,token)
 if err then
 return err
 end
 if verb=="-" and not ours then
-_f(28)(key,place)
+_f(30)(key,place)
 end
 elseif value~=token then
-loss=_f(46)(token,value)
+loss=_f(48)(token,value)
 _f(16)(key,token)
 end
 local missing=value=='' and redis.call('PTTL',key)==(-2)
@@ -171,11 +172,11 @@ if reply then
 return reply,loss
 end
 place=""
-elseif not (ours or missing or _f(33)(value,place)) then
+elseif not (ours or missing or _f(35)(value,place)) then
 return 0,loss
 end
 if not refused then
-offered,refused,later=_f(26)(key,place,verb==">")
+offered,refused,later=_f(28)(key,place,verb==">")
 end
 if later then
 offered=not redis.pcall('SET',key,place,'PX',"200").err
@@ -187,16 +188,16 @@ return deleted.err
 end
 end
 return refused and (-1) or 0,loss
-end else _g=function(op,first,last,token,ttl,from)
-local replaced,obstacle,value,left=_f(45)(first,last,token,"",from)
+end end else if _n<13 then _g=function(op,first,last,token,ttl,from)
+local replaced,obstacle,value,left=_f(47)(first,last,token,"",from)
 if obstacle then
 local key=KEYS[obstacle]
-return value.err or {obstacle - first+1,left,value=="&readers" and _f(22)(key) or value,op=="adopt" and _f(17)(key,from) or nil}
+return value.err or {obstacle - first+1,left,value=="&readers" and _f(24)(key) or value,op=="adopt" and _f(17)(key,from) or nil}
 end
 for i=first,last do
 local err
 if not (replaced and replaced[i]) then
-err=_f(47)(KEYS[i],ttl)
+err=_f(49)(KEYS[i],ttl)
 elseif op=="adopt" then
 err=_f(14)(KEYS[i],token,ttl,from)
 else
@@ -206,28 +207,28 @@ if err then
 return err
 end
 end
-end end end end end else if _n<19 then if _n<16 then if _n<14 then _g=function(first,last,token,ttl,votes)
+end else _g=function(first,last,token,ttl,votes)
 if not votes then
 return (-2)
 end
-local _,obstacle,value=_f(45)(first,last,token,"",token)
+local _,obstacle,value=_f(47)(first,last,token,"",token)
 if obstacle then
 return _f(10)(value,token,votes)
 end
 for i=first,last do
-local err=_f(50)(redis.pcall('PEXPIRE',KEYS[i],_f(48)(ttl,redis.call('PTTL',KEYS[i]))))
+local err=_f(52)(redis.pcall('PEXPIRE',KEYS[i],_f(50)(ttl,redis.call('PTTL',KEYS[i]))))
 if err then
 return err
 end
 end
-end else if _n<15 then _g=function(key,token,ttl,from)
+end end end end end else if _n<20 then if _n<17 then if _n<15 then _g=function(key,token,ttl,from)
 local left=redis.call('PTTL',key)
-local err=redis.pcall('SET',key,token,'PX',_f(48)(ttl,left)).err
+local err=redis.pcall('SET',key,token,'PX',_f(50)(ttl,left)).err
 if left>0 and not err then
-redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(49)(left))
+redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(51)(left))
 end
 return err
-end else _g=function(key,from)
+end else if _n<16 then _g=function(key,from)
 local try=_f(17)(key,from)
 if not try then
 return redis.pcall('SET',key,from,'KEEPTTL').err or 0
@@ -237,56 +238,87 @@ if left<=0 then
 return nil
 end
 redis.pcall('DEL',own .. "adopting:" .. key)
-return redis.pcall('SET',key,from,'PX',_f(49)(left)).err or 0
-end end end else if _n<17 then _g=function(key,from)
+return redis.pcall('SET',key,from,'PX',_f(51)(left)).err or 0
+end else _g=function(key,from)
 if from~='' and _f(17)(key,from)==1 then
 redis.pcall('DEL',own .. "adopting:" .. key)
 end
-end else if _n<18 then _g=function(key,from)
+end end end else if _n<18 then _g=function(key,from)
 local record=redis.pcall('GETRANGE',own .. "adopting:" .. key,'0',"102") or ''
 if not record.err then
 return record=="<" .. from and 1 or 0
 end
-end else _g=function(at,token,ttl,place,standing,micros)
+end else if _n<19 then _g=function(first,last,token,ttl,from)
+local missing
+for i=first,last do
+local value=redis.pcall('GETRANGE',KEYS[i],'0',"101") or ''
+if value~=from and value~=token then
+local left=redis.call('PTTL',KEYS[i])
+if left~=(-2) then
+return value.err or {i - first+1,left,value}
+end
+missing=missing or {}
+missing[i]=true
+end
+end
+for i=first,last do
+local err
+if missing and missing[i] then
+err=redis.pcall('SET',KEYS[i],token,'PX',ttl).err
+else
+err=_f(49)(KEYS[i],ttl)
+end
+if err then
+return err
+end
+end
+end else _g=function(key,follower)
+local err=redis.pcall('SET',key,follower,'KEEPTTL').err
+if err then
+redis.pcall('PEXPIRE',key,_f(51)(redis.call('PTTL',key)+1))
+err=redis.pcall('SET',key,follower,'KEEPTTL').err
+end
+return err or 0
+end end end end else if _n<23 then if _n<21 then _g=function(at,token,ttl,place,standing,micros)
 local key,lasts,claimant=KEYS[at],ttl,place
 local value=redis.pcall('GETRANGE',key,'0',"101") or ''
 local joins=value=="&readers"
-if joins or value~='' and not value.err and _f(34)(value) and _f(31)(value,"0") and not _f(33)(value,place) then
-local writer=_f(28)(key,place)
+if joins or value~='' and not value.err and _f(36)(value) and _f(33)(value,"0") and not _f(35)(value,place) then
+local writer=_f(30)(key,place)
 if writer and place~="0" and (place=="" or writer<place) then
-return {1,redis.call('PTTL',key),writer,_f(23)(key,place,standing)}
+return {1,redis.call('PTTL',key),writer,_f(25)(key,place,standing)}
 elseif writer and standing then
-_f(25)(key,_f(35)(place))
+_f(27)(key,_f(37)(place))
 end
 claimant,standing="0",nil
 end
 if joins then
-lasts=_f(48)(ttl,redis.call('PTTL',key))
+lasts=_f(50)(ttl,redis.call('PTTL',key))
 end
-return _f(5)(at,at,"&readers",lasts,claimant,standing) or _f(20)(micros,key,joins,lasts,token,ttl,place)
-end end end end else if _n<22 then if _n<20 then _g=function(at,token,ttl,votes,micros,onlyLater)
+return _f(5)(at,at,"&readers",lasts,claimant,standing) or _f(22)(micros,key,joins,lasts,token,ttl,place)
+end else if _n<22 then _g=function(at,token,ttl,votes,micros,onlyLater)
 local key,lasts=KEYS[at],ttl
 local joins=redis.pcall('GETRANGE',key,'0',"101")=="&readers"
 if joins then
-_f(28)(key,"")
-lasts=_f(48)(ttl,redis.call('PTTL',key))
+_f(30)(key,"")
+lasts=_f(50)(ttl,redis.call('PTTL',key))
 end
 local refusal=_f(8)(at,at,"&readers",lasts,votes)
 if refusal then
 return refusal
 end
-return _f(20)(micros,key,joins,lasts,token,ttl,onlyLater and "")
-end else if _n<21 then _g=function(micros,key,joins,lasts,token,ttl,place)
+return _f(22)(micros,key,joins,lasts,token,ttl,onlyLater and "")
+end else _g=function(micros,key,joins,lasts,token,ttl,place)
 local readers,now=own .. "readers:" .. key,math.floor(micros / 1000)
 if not joins then
 redis.pcall('DEL',readers)
-_f(28)(key,place or "")
+_f(30)(key,place or "")
 end
 local earliest=redis.pcall('ZRANGE',readers,'0','0','WITHSCORES')
 if earliest[2] and tonumber(earliest[2])<now then
 redis.pcall('ZREM',readers,earliest[1])
 end
-local ends,added=_f(49)(now+ttl),nil
+local ends,added=_f(51)(now+ttl),nil
 if earliest.err then
 added=earliest
 elseif place then
@@ -303,9 +335,9 @@ redis.call('DEL',key)
 end
 return added.err
 end
-redis.pcall('PEXPIRE',readers,_f(49)(lasts+1000))
+redis.pcall('PEXPIRE',readers,_f(51)(lasts+1000))
 return nil,added>0
-end else _g=function(key,token)
+end end end else if _n<25 then if _n<24 then _g=function(key,token)
 local readers=own .. "readers:" .. key
 local before=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local removed=before.err or before[2] and redis.pcall('ZREM',readers,token) or 0
@@ -317,152 +349,152 @@ end
 local after=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local left=after[2] and redis.call('PTTL',key)+after[2] - before[2] or 0
 if left>0 and after[2]~=before[2] then
-redis.pcall('PEXPIRE',key,_f(49)(left))
-_f(29)(key,left)
+redis.pcall('PEXPIRE',key,_f(51)(left))
+_f(31)(key,left)
 end
 return left<=0
-end end end else if _n<24 then if _n<23 then _g=function(key)
+end else _g=function(key)
 return redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1')[1]
-end else _g=function(key,place,standing)
+end end else if _n<26 then _g=function(key,place,standing)
 if place=="" or place=="0" then
 return nil
 elseif standing==115 then
-_f(41)(key,_f(35)(place))
+_f(43)(key,_f(37)(place))
 else
-_f(40)(key,_f(35)(place))
+_f(42)(key,_f(37)(place))
 end
-return _f(24)(key,place)
-end end else if _n<25 then _g=function(key,place)
+return _f(26)(key,place)
+end else _g=function(key,place)
 local queue=own .. "queue:" .. key
-local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(35)(place))
+local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(37)(place))
 redis.pcall('PEXPIRE',queue,"600000")
-return _f(50)(added)
-end else _g=function(key,waiter)
-_f(40)(key,waiter)
-return _f(50)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
-end end end end end end else if _n<39 then if _n<32 then if _n<29 then if _n<27 then _g=function(key,ourPlace,retake)
+return _f(52)(added)
+end end end end end end else if _n<40 then if _n<33 then if _n<30 then if _n<28 then _g=function(key,waiter)
+_f(42)(key,waiter)
+return _f(52)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
+end else if _n<29 then _g=function(key,ourPlace,retake)
 for _=1,1000 do
-local waiter,place,err=_f(30)(key,'0')
+local waiter,place,err=_f(32)(key,'0')
 if not waiter or retake and ourPlace<place then
 return false,err,waiter
 end
-local us,waits,answers=_f(35)(ourPlace),false,false
+local us,waits,answers=_f(37)(ourPlace),false,false
 if not (retake and waiter==us) then
-waits,answers,err=_f(36)(key,waiter,us,'')
+waits,answers,err=_f(38)(key,waiter,us,'')
 end
 if not (answers or err) then
-err=_f(25)(key,waiter)
+err=_f(27)(key,waiter)
 end
 if waits or err then
 err=err or redis.pcall('SET',key,place,'PX',"200").err
 return not err and place,err
 end
 end
-end else if _n<28 then _g=function(first,last,replaced,place)
+end else _g=function(first,last,replaced,place)
 for i=first,last do
-if replaced[i] and (replaced[i]~='' or _f(30)(KEYS[i],'0')) then
-_f(25)(KEYS[i],_f(35)(place))
-local offer=_f(26)(KEYS[i],place,true)
+if replaced[i] and (replaced[i]~='' or _f(32)(KEYS[i],'0')) then
+_f(27)(KEYS[i],_f(37)(place))
+local offer=_f(28)(KEYS[i],place,true)
 if offer then
 return i,offer,(-3)
 end
 end
 end
-end else _g=function(key,ourPlace)
+end end end else if _n<31 then _g=function(key,ourPlace)
 local expected,rank=0,'0'
 for _=1,1000 do
-local waiter,place=_f(30)(key,rank)
+local waiter,place=_f(32)(key,rank)
 if not waiter then
 return nil
 end
-local us,writes=_f(35)(ourPlace),not _f(34)(waiter)
+local us,writes=_f(37)(ourPlace),not _f(36)(waiter)
 local waits,answers,err
 if waiter~=us then
-answers=not writes and _f(39)(key,waiter)
+answers=not writes and _f(41)(key,waiter)
 if not answers then
-waits,answers,err=_f(36)(key,waiter,us,writes and "?" or '')
+waits,answers,err=_f(38)(key,waiter,us,writes and "?" or '')
 end
 end
 if waits and writes then
 return place
 elseif answers and expected<32 then
 expected=expected+1
-rank=_f(49)(expected)
-elseif err or _f(25)(key,waiter) then
+rank=_f(51)(expected)
+elseif err or _f(27)(key,waiter) then
 return nil
 end
 end
-end end end else if _n<30 then _g=function(key,left)
-local waiter=left<1000 and _f(30)(key,'0')
+end else if _n<32 then _g=function(key,left)
+local waiter=left<1000 and _f(32)(key,'0')
 if waiter then
-_f(38)(key,waiter,'','')
+_f(40)(key,waiter,'','')
 end
-end else if _n<31 then _g=function(key,rank)
+end else _g=function(key,rank)
 local found=redis.pcall('ZRANGE',own .. "queue:" .. key,rank,rank,'WITHSCORES')
 return found[1],found[1] and string.format("%016.0f",tonumber(found[2])) .. found[1],found.err
-end else _g=function(value,place)
-return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(33)(value,place))
-end end end end else if _n<35 then if _n<33 then _g=function(key,value,token,ttl,place)
+end end end end else if _n<36 then if _n<34 then _g=function(value,place)
+return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(35)(value,place))
+end else if _n<35 then _g=function(key,value,token,ttl,place)
 local err=redis.pcall('SET',key,token,'PX',ttl).err
-if not err and value~='' and not _f(33)(value,place) then
-_f(24)(key,value)
+if not err and value~='' and not _f(35)(value,place) then
+_f(26)(key,value)
 end
 return err
-end else if _n<34 then _g=function(value,place)
-return #place>16 and _f(35)(value)==_f(35)(place)
-end else _g=function(name)
+end else _g=function(value,place)
+return #place>16 and _f(37)(value)==_f(37)(place)
+end end end else if _n<38 then if _n<37 then _g=function(name)
 return string.byte(name,-1)==38
-end end end else if _n<37 then if _n<36 then _g=function(place)
+end else _g=function(place)
 return string.sub(place,16+1)
-end else _g=function(key,waiter,us,mark)
-local listeners=_f(38)(key,waiter,us,mark)
+end end else if _n<39 then _g=function(key,waiter,us,mark)
+local listeners=_f(40)(key,waiter,us,mark)
 if type(listeners)=='table' then
 return false,false,listeners.err
-elseif not _f(42)(waiter) then
+elseif not _f(44)(waiter) then
 return listeners>0,false
 end
-local noted=listeners>0 and redis.pcall('SET',_f(44)(key,waiter),"summoned",'NX','PX',"600000")
+local noted=listeners>0 and redis.pcall('SET',_f(46)(key,waiter),"summoned",'NX','PX',"600000")
 if noted then
 return true,not noted.err
-elseif listeners>0 and _f(39)(key,waiter) then
+elseif listeners>0 and _f(41)(key,waiter) then
 return true,true
 end
-local note=redis.pcall('GETRANGE',_f(44)(key,waiter),'0',"101")
+local note=redis.pcall('GETRANGE',_f(46)(key,waiter),'0',"101")
 if note=="summoned" and listeners>0 and rollCalled~=key then
-_f(37)(key,_f(43)(waiter),us)
+_f(39)(key,_f(45)(waiter),us)
 end
 return note=="subscribing",note=="subscribing"
-end end else if _n<38 then _g=function(key,silent,us)
+end else _g=function(key,silent,us)
 rollCalled=key
 for rank,waiter in ipairs(redis.call('ZRANGE',own .. "queue:" .. key,'0','-1')) do
-local patience,suspect=_f(42)(waiter),_f(43)(waiter)==silent
+local patience,suspect=_f(44)(waiter),_f(45)(waiter)==silent
 if patience and waiter~=us and (suspect or rank<=1000) then
-local ttl=suspect and _f(49)("600000" - patience+200) or "600000"
-if redis.pcall('SET',_f(44)(key,waiter),"probed",'NX','PX',ttl) then
-_f(38)(key,waiter,us,_f(34)(waiter) and '' or "?")
+local ttl=suspect and _f(51)("600000" - patience+200) or "600000"
+if redis.pcall('SET',_f(46)(key,waiter),"probed",'NX','PX',ttl) then
+_f(40)(key,waiter,us,_f(36)(waiter) and '' or "?")
 end
 end
 end
-end else _g=function(key,waiter,us,mark)
+end end end end end else if _n<47 then if _n<43 then if _n<41 then _g=function(key,waiter,us,mark)
 local message=mark .. waiter .. ' ' .. us .. ' ' .. key
-return redis.pcall('PUBLISH',own .. "turn:" .. _f(43)(waiter),message)
-end end end end end else if _n<45 then if _n<42 then if _n<40 then _g=function(key,waiter)
-local patience=_f(42)(waiter)
-local left=patience and redis.pcall('PTTL',_f(44)(key,waiter))
+return redis.pcall('PUBLISH',own .. "turn:" .. _f(45)(waiter),message)
+end else if _n<42 then _g=function(key,waiter)
+local patience=_f(44)(waiter)
+local left=patience and redis.pcall('PTTL',_f(46)(key,waiter))
 return type(left)=='number' and "600000" - left<=patience
-end else if _n<41 then _g=function(key,waiter)
-if _f(42)(waiter) then
-redis.pcall('DEL',_f(44)(key,waiter))
-end
 end else _g=function(key,waiter)
-redis.pcall('SET',_f(44)(key,waiter),"subscribing",'PX',_f(49)(5 * _f(42)(waiter)))
-end end end else if _n<43 then _g=function(waiter)
+if _f(44)(waiter) then
+redis.pcall('DEL',_f(46)(key,waiter))
+end
+end end end else if _n<45 then if _n<44 then _g=function(key,waiter)
+redis.pcall('SET',_f(46)(key,waiter),"subscribing",'PX',_f(51)(5 * _f(44)(waiter)))
+end else _g=function(waiter)
 return tonumber(string.match(waiter,"^[^.~]*~(%d+)") or '')
-end else if _n<44 then _g=function(waiter)
+end end else if _n<46 then _g=function(waiter)
 return string.match(waiter,"^[^/&]*")
 end else _g=function(key,waiter)
 return own .. "queue:" .. key .. waiter
-end end end end else if _n<48 then if _n<46 then _g=function(first,last,token,place,from)
+end end end end else if _n<50 then if _n<48 then _g=function(first,last,token,place,from)
 local replaced
 for i=first,last do
 local value=redis.pcall('GETRANGE',KEYS[i],'0',"101") or ''
@@ -470,7 +502,7 @@ if value~=token then
 local left=redis.call('PTTL',KEYS[i])
 local yields=value==from
 if not (from or value.err) then
-yields=left==(-2) or left>=0 and left<=200 and _f(31)(value,place)
+yields=left==(-2) or left>=0 and left<=200 and _f(33)(value,place)
 end
 if not yields then
 return nil,i,value,left
@@ -480,19 +512,19 @@ replaced[i]=value
 end
 end
 return replaced
-end else if _n<47 then _g=function(token,value)
+end else if _n<49 then _g=function(token,value)
 local revoked=string.byte(value)==33
 and (string.byte(token)==38 or string.sub(value,22+1)==string.sub(token,22+1))
 return revoked and 4 or 0
 end else _g=function(key,ttl)
 if redis.call('PTTL',key)<tonumber(ttl) then
-return _f(50)(redis.pcall('PEXPIRE',key,ttl))
+return _f(52)(redis.pcall('PEXPIRE',key,ttl))
 end
-end end end else if _n<50 then if _n<49 then _g=function(ttl,left)
-return left>tonumber(ttl) and _f(49)(left) or ttl
+end end end else if _n<52 then if _n<51 then _g=function(ttl,left)
+return left>tonumber(ttl) and _f(51)(left) or ttl
 end else _g=function(number)
 return string.format('%.0f',number)
-end end else if _n<51 then _g=function(result)
+end end else if _n<53 then _g=function(result)
 return type(result)=='table' and result.err or nil
 end else _g=function(err)
 return string.find(err,'WRONGTYPE',1,true)
@@ -588,7 +620,7 @@ op,more=ARGV[at+2],ARGV[at+1] - 1
 at=at+2
 end
 local last,firstStripe,reply,fence=first+more,stripe,nil,nil
-if op=="acquire" or op=="adopt" or op=="handoff" then
+if op=="acquire" or op=="follow" or op=="adopt" or op=="handoff" then
 do local __fence do local counters,firstStripe,lastStripe,fence=counters,stripe,stripe+more,ARGV[at+3]
 local highest=counters[ARGV[firstStripe]]
 for i=firstStripe+1,lastStripe do
@@ -616,10 +648,12 @@ if refusal or not votes then
 refusal=refusal or (-2)
 elseif not fence then
 refusal=(-3)
+elseif op=="follow" then
+refusal=_f(18)(first,last,token,ttl,ARGV[at+4])
 elseif op~="acquire" then
 refusal=_f(12)(op,first,last,token,ttl,ARGV[at+4])
 elseif string.byte(token)==38 then
-refusal=_f(18)(first,token,ttl,place,standing,micros)
+refusal=_f(20)(first,token,ttl,place,standing,micros)
 else
 local hasQueue=standing and redis.pcall('PTTL',string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:" .. KEYS[first])~=(-2)
 local set=first==last and not hasQueue and redis.pcall('SET',KEYS[first],token,'NX','PX',ttl)
@@ -635,19 +669,26 @@ at,stripe=at+5,stripe+more+1
 elseif op=="unlock" or op=="release" then
 own=own or string.sub(KEYS[#KEYS],1,-#"node" - 1)
 do local __reply do local op,at,first,last,own=op,at,first,last,own
-local token,action,verb,place=ARGV[at+1],ARGV[at+2],nil,""
+local token,action,verb,place,passes=ARGV[at+1],ARGV[at+2],nil,"",nil
 if action~='' then
 verb,place=string.sub(action,1,1),string.sub(action,2)
+if verb=="^" then
+passes=place
+verb,place=nil,""
+end
 end
 local reply,loss=0,nil
 for i=first,last do
 local key,outcome=KEYS[i],nil
 local value=redis.pcall('GETRANGE',key,'0',"101") or ''
 local ours=value==token and token~='' and token~="&readers"
-local queue=ours and not verb and redis.pcall('ZRANGE',own .. "queue:" .. key,'0','0')
-if queue and not (queue[1] or queue.err) then
+local passed=passes and ours and string.sub(passes,i - first+1,i - first+1)=='1'
+local queue=ours and not (verb or passed) and redis.pcall('ZRANGE',own .. "queue:" .. key,'0','0')
+if passed then
+outcome=_f(19)(key,string.sub(passes,last - first+2))
+elseif queue and not (queue[1] or queue.err) then
 local deleted=redis.pcall('DEL',key)
-outcome=deleted~=1 and _f(50)(deleted) or 0
+outcome=deleted~=1 and _f(52)(deleted) or 0
 else
 local lost
 outcome,lost=_f(11)(key,value,ours,token,verb,place)
@@ -678,20 +719,20 @@ if not refusal then
 if op=="prolong" then
 refusal=_f(13)(first,last,token,ttl,votes)
 elseif string.byte(token)==38 then
-refusal,refilled=_f(19)(first,token,ttl,votes,micros,op=="lengthen")
+refusal,refilled=_f(21)(first,token,ttl,votes,micros,op=="lengthen")
 if op=="hold" and not refusal then
 _f(9)(KEYS[first],micros)
 end
 else
 if op=="lengthen" then
-ttl=_f(48)(ttl,redis.call('PTTL',KEYS[first]))
+ttl=_f(50)(ttl,redis.call('PTTL',KEYS[first]))
 end
 refusal,refilled=_f(8)(first,last,token,ttl,votes)
 end
 end
 if op=="hold" and not refusal then
 for i=first,last do
-_f(29)(KEYS[i],redis.call('PTTL',KEYS[i]))
+_f(31)(KEYS[i],redis.call('PTTL',KEYS[i]))
 end
 end
 local vote=refilled and 2 or 1
