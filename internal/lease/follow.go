@@ -79,9 +79,9 @@ func (a *Acquisition) Admits(s *Settings) bool {
 // the follower's caller.
 func (a *Acquisition) Follow(ctx context.Context, spec *Spec, token string) (*Round, *Gate) {
 	next := newAcquisition(a.env, spec, token)
-	g := &Gate{follower: next, done: make(chan struct{}), fenced: make(chan struct{})}
+	g := &Gate{follower: next, heir: protocol.Heir{Token: next.Token}, done: make(chan struct{}), fenced: make(chan struct{})}
 	g.call = txscope.Follower{Ctx: ctx, Resources: next.Resources(), Token: next.Token, TTL: spec.TTL, Gate: g}
-	g.pass = protocol.PassTo(&g.heir, next.Token, a.Keys(), next.Keys())
+	g.pass = protocol.PassTo(&g.heir, a.Keys(), next.Keys())
 	next.bid.run = &succession{own: g}
 	r := newRound(following, next, spec.TTL)
 	r.From = a.Token

@@ -75,11 +75,11 @@ func (u *undoer) noteClock(r clockReading) {
 	u.list.settle(r.second())
 }
 
-// isFinal returns whether the server has run a release, and no request with its token can be
-// applied after it.
+// isFinal returns whether the server has run a release, and no request can store its token
+// afterwards.
 func (u *undoer) isFinal(token string, answer protocol.Kind) bool {
 	latest, inDoubt := u.list.inDoubt[token]
-	return answer == protocol.Granted && (!inDoubt || u.server.second() > latest)
+	return answer == protocol.Granted && (!inDoubt || u.server.second() > latest) && !u.list.heirs[token]
 }
 
 // doubt takes a request that may still be applied. Its release may be on the list already.
@@ -161,6 +161,8 @@ func (u *undoer) settle(tries []undoTry, second int64, asked clock.Mono) {
 			u.pausedUntil = asked.Add(undoRetry)
 		}
 		switch {
+		case u.list.heirs[try.token]:
+			u.list.retry(try.undo, asked.Add(undoRetry))
 		case try.released && second > try.latest:
 			u.list.remove(try.undo)
 			u.done++

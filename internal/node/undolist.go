@@ -24,6 +24,9 @@ type undo struct {
 type undoList struct {
 	entries undoHeap
 	tokens  map[string]*undo
+	// heirs has the tokens to which entries pass keys. An earlier copy of such a release may still
+	// be applied, so the release of an heir is not final before that entry is.
+	heirs map[string]bool
 
 	// inDoubt has the latest seconds for the tokens of requests that went out and were never
 	// answered, whose handle may be alive: their release needs the same care. In the order in which
@@ -78,13 +81,16 @@ func (l *undoList) add(u *undo) (dropped int) {
 		return 0
 	}
 	if l.tokens == nil {
-		l.tokens = make(map[string]*undo)
+		l.tokens, l.heirs = make(map[string]*undo), make(map[string]bool)
 	}
 	if len(l.entries) >= maxUndoList {
 		l.remove(heap.Pop(&l.entries).(*undo))
 		dropped = 1
 	}
 	l.tokens[u.token] = u
+	if u.next.Passes() {
+		l.heirs[u.next.HeirToken()] = true
+	}
 	heap.Push(&l.entries, u)
 	return dropped
 }
@@ -133,7 +139,12 @@ func (l *undoList) retry(u *undo, due clock.Mono) {
 	heap.Push(&l.entries, u)
 }
 
-func (l *undoList) remove(u *undo) { delete(l.tokens, u.token) }
+func (l *undoList) remove(u *undo) {
+	delete(l.tokens, u.token)
+	if u.next.Passes() {
+		delete(l.heirs, u.next.HeirToken())
+	}
+}
 
 // len counts the tokens that may still own keys, including those of a try under way.
 func (l *undoList) len() int { return len(l.tokens) }
