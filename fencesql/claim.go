@@ -140,6 +140,9 @@ func highest(ctx context.Context, holders []*redlock.Lock) (*redlock.Lock, error
 // this owner's last transaction, and none can before this one ends.
 func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	ours, err := s.dialect.raise(ctx, query, s.table, c)
+	if begin, ok := err.(beginError); ok {
+		return c.failed(ctx, begin.error)
+	}
 	if err != nil {
 		return c.failed(ctx, s.explain(err))
 	}

@@ -49,6 +49,10 @@ func (l *sqlLink) begin(ctx context.Context) error {
 	return err
 }
 
+func (l *sqlLink) beginWithQuery(ctx context.Context) (queryRow, error) {
+	return l.queryRow, l.begin(ctx)
+}
+
 // sendBegin passes the end of ctx on to the driver, until BEGIN has returned. Not every driver
 // reacts: lib/pq keeps waiting for the answer, for example in the queue of PgBouncer.
 func (l *sqlLink) sendBegin(ctx context.Context) (err error) {

@@ -39,6 +39,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
@@ -48,6 +49,8 @@ type Store struct {
 	dialect dialect
 	table   string // quoted
 	options
+
+	lastBatcher atomic.Pointer[pgxBatcher] // spares TxPgx the inspection of its db
 }
 
 // New returns a Store on db. It does not connect, and db stays yours to close. The table must exist

@@ -25,6 +25,9 @@ type link interface {
 	// begin sends BEGIN. The end of ctx does not end the transaction. The error matches
 	// driver.ErrBadConn if the connection was dead, and the source may have a better one.
 	begin(ctx context.Context) error
+	// beginWithQuery is begin for a caller that sends the claim at once, through the result. BEGIN
+	// may be sent with the claim, whose error is then a beginError if BEGIN has failed.
+	beginWithQuery(ctx context.Context) (queryRow, error)
 	queryRow(ctx context.Context, query string, args ...any) Row
 	// mark comes between the claim and the caller's function.
 	mark(ctx context.Context) error

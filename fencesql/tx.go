@@ -159,10 +159,11 @@ func (s *Store) beginOn(ctx context.Context, l link, c *claim) (_ *transaction, 
 			_ = t.rollback()
 		}
 	}()
-	if err := l.begin(ctx); err != nil {
+	query, err := l.beginWithQuery(ctx)
+	if err != nil {
 		return nil, c.failed(ctx, err)
 	}
-	if err := s.raise(ctx, c, l.queryRow); err != nil {
+	if err := s.raise(ctx, c, query); err != nil {
 		return nil, err
 	}
 	if err := l.mark(ctx); err != nil {

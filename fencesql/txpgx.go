@@ -35,6 +35,9 @@ type PgxCommitter[R Row] interface {
 // transaction already. A wrapper of a pool should pass on the method Stat, or TxPgx skips only two
 // dead connections after a restart of the database.
 //
+// With pgx 5.12 or later, BEGIN and the claim are sent as one batch, which saves a round trip. They
+// are sent separately if db is a wrapper, or has a tracer that is no pgx.BatchTracer.
+//
 // fn must neither commit nor roll back tx, not even in a deferred call. It must close its rows and
 // batches, or nothing is committed. It passes the ctx of a further write lock to [ClaimPgx].
 //
@@ -113,6 +116,21 @@ func (l *pgxLink[T, R, O]) begin(ctx context.Context) (err error) {
 	began := time.Now()
 	l.tx, err = l.from.db.BeginTx(ctx, l.from.options)
 	l.begun = err == nil
+	return l.markIfDead(err, began)
+}
+
+func (l *pgxLink[T, R, O]) beginWithQuery(ctx context.Context) (queryRow, error) {
+	b := l.from.store.batcherOf(l.from.db)
+	if b == nil {
+		return l.queryRow, l.begin(ctx)
+	}
+	return func(ctx context.Context, query string, args ...any) Row {
+		return scanFunc(func(dest ...any) error { return l.sendWithBegin(ctx, b, query, args, dest) })
+	}, nil
+}
+
+// markIfDead makes an error of BEGIN match driver.ErrBadConn if another connection may work.
+func (l *pgxLink[T, R, O]) markIfDead(err error, began time.Time) error {
 	if err != nil && l.from.single == nil && wasDead(err, time.Since(began)) && !saysFailedLogin(err) {
 		return fmt.Errorf("%w: %w", driver.ErrBadConn, err)
 	}

@@ -4,6 +4,7 @@ const (
 	fencesql     = "fencesql"
 	fencesqltest = "integration/fencesqltest"
 	txpgx        = "fencesql/txpgx.go"
+	pgxbatch     = "fencesql/pgxbatch.go"
 	txscope      = "internal/txscope/txscope.go"
 
 	refusesUnclaimed = "TestTxRefusesAWriteLockThatItsFunctionHasNotClaimed"
@@ -289,7 +290,25 @@ var databaseMutants = []mutant{
 		check{fencesqltest, "TestTxPgxRefusesAConnectionThatIsInATransaction", "the caller's transaction was committed"}},
 	{"fencesql ignores the isolation level on pgx",
 		one(txpgx, "BeginTx(ctx, l.from.options)", "BeginTx(ctx, *new(O))"),
+		check{fencesqltest, "TestTheIsolationLevelAppliesThroughAWrapper", "serializable"}},
+	{"fencesql ignores the isolation level in a batch",
+		one(pgxbatch, "BeginTx(l.from.options)", "BeginTx(*new(O))"),
 		check{fencesqltest, "TestTheIsolationLevelOfTheStoreApplies", "s.isolation.String()"}},
+	{"fencesql sends no batch",
+		one(txpgx, "b == nil", "true"),
+		check{fencesqltest, "TestTxPgxBeginsAndClaimsInOneRoundTrip/native-pool exec", "round trips"}},
+	{"fencesql sends a batch past a wrapper",
+		one(pgxbatch, "reflect.TypeOf(db).String()", `"*pgx.Conn"`),
+		check{fencesqltest, "TestTxPgxBeginsAndClaimsInOneRoundTrip/native-pool exec", "BeginTx was bypassed"}},
+	{"fencesql sends a batch past a tracer",
+		one(pgxbatch, " && tracesBatches(reflect.ValueOf(db))", ""),
+		check{fencesqltest, "TestEveryTracerSeesBeginAndTheClaim", "has missed statements"}},
+	{"fencesql takes a dead connection under a batch for a failure",
+		one(pgxbatch, "l.markIfDead(err, began)", "err"),
+		check{fencesqltest, "TestABatchSkipsDeadConnectionsInEachMode/native-pool exec", "NoError(s.t, err)"}},
+	{"fencesql blames its table for the error of a hook",
+		one("fencesql/claim.go", "c.failed(ctx, begin.error)", "c.failed(ctx, s.explain(begin.error))"),
+		check{fencesqltest, "TestAHooksErrorGetsNoAdviceOnTheTable", "CreateTable"}},
 	{"fencesql overlooks that a statement has ended the transaction of TxPgx",
 		one(txpgx, "wire.TxStatus() == pgxIdle", "false"),
 		check{fencesqltest, "TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer/native-pool", "as a statement"}},
