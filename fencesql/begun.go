@@ -173,6 +173,8 @@ func (s *Store) claimForeign(ctx context.Context, query queryRow, rollback func(
 
 // raiseLate is raise for a transaction that may have run other statements.
 func (s *Store) raiseLate(ctx context.Context, c *claim, query queryRow) error {
+	_, done := s.announce(ctx, nil, c)
+	defer done()
 	query = s.withAdviceOnRows(query)
 	if err := s.dialect.checkBegun(ctx, query, s.table, c); err != nil {
 		return c.failed(ctx, s.explain(err))

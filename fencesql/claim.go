@@ -23,6 +23,9 @@ type claim struct {
 	idleLimit time.Duration      // 0: none
 	isolation sql.IsolationLevel // with which we have begun the transaction
 	moving    bool               // two keyspaces hold one of the resources
+	isInline  bool               // on PostgreSQL, the values are sent in the statement's text
+
+	readsCommitted bool // set by raise: PostgreSQL has reported READ COMMITTED
 }
 
 // row is a stored format.
@@ -89,8 +92,12 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 		}
 		c.rows = append(c.rows, row{digestOf(name), l.Fence(), digestOf(l.Token())})
 	}
-	slices.SortFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) })
+	c.sort()
 	return c, nil
+}
+
+func (c *claim) sort() {
+	slices.SortFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) })
 }
 
 func excludesWriters(l *redlock.Lock) bool { return !l.Reads() && l.Permits() == 0 }
@@ -150,8 +157,13 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 		return fmt.Errorf("%w: a later owner has claimed %s, so this transaction wrote nothing; if new locks are refused too, "+
 			"table %s has tokens of other servers or another prefix: see docs/fencing.md#when-new-locks-are-refused", ErrStale, reason.Names(c.resources), s.table)
 	}
-	// The row of a later owner may have been pruned. Only a check after the rows are locked is
-	// early enough for the next owner to wait for us, and late enough to know of every earlier one.
+	return c.checkHeld(ctx)
+}
+
+// checkHeld follows the claim, because the row of a later owner may have been pruned. Only a check
+// after the rows are locked is early enough for the next owner to wait for us, and late enough to
+// know of every earlier one.
+func (c *claim) checkHeld(ctx context.Context) error {
 	for _, l := range c.locks {
 		if err := l.Err(); errors.Is(err, redlock.ErrUnlocked) {
 			return c.failed(ctx, fmt.Errorf("%w; to leave an old lock behind, take the new one with "+

@@ -23,6 +23,7 @@ type fake struct {
 	sent []string                                          // the first word of each statement
 
 	server   []driver.Value            // the values of mysqlServerColumns
+	level    string                    // the isolation level that PostgreSQL reports
 	settings map[string][]driver.Value // the answers to whole queries
 
 	logins  int
@@ -78,7 +79,7 @@ func (f *fake) QueryContext(ctx context.Context, query string, args []driver.Nam
 	var row []driver.Value
 	switch strings.Fields(query)[0] {
 	case "WITH":
-		row = []driver.Value{1 + strings.Count(args[0].Value.(string), ","), ""}
+		row = []driver.Value{1 + strings.Count(args[0].Value.(string), ","), f.level}
 	case "SELECT":
 		row = []driver.Value{1}
 		if strings.Contains(query, mysqlServerColumns) {

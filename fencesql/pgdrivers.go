@@ -34,11 +34,24 @@ func reportsRollback(db *sql.DB, conn *sql.Conn) bool {
 	if _, isPgx := pgxStatus(conn); isPgx {
 		return true
 	}
+	return driverPackage(db) == pqPackage
+}
+
+const (
+	pqPackage  = "github.com/lib/pq"
+	bunPackage = "github.com/uptrace/bun/driver/pgdriver"
+)
+
+// driverPackage returns the import path of db's driver, or of its wrapper.
+func driverPackage(db *sql.DB) string {
 	t := reflect.TypeOf(db.Driver())
-	if t != nil && t.Kind() == reflect.Pointer {
+	if t == nil {
+		return ""
+	}
+	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return t != nil && t.PkgPath() == "github.com/lib/pq"
+	return t.PkgPath()
 }
 
 // pgxIdle is the status of a connection that is outside a transaction.

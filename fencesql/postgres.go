@@ -83,7 +83,7 @@ func (postgres) session(db *sql.DB, conn *sql.Conn, _ time.Duration) session {
 }
 
 // postgresClaim has the same text for any number of rows, so a driver prepares it once. Lists come
-// as text, which every driver can send.
+// as text, which every driver can send. The second column begins with the isolation level.
 const postgresClaim = `WITH ours AS (
 	INSERT INTO %s AS stored (` + columns + `)
 	SELECT decode(resource, 'hex'), fence::bigint, decode(owner, 'hex'), clock_timestamp()
@@ -92,7 +92,7 @@ const postgresClaim = `WITH ours AS (
 	WHERE stored.fence < excluded.fence OR stored.fence = excluded.fence AND stored.owner = excluded.owner
 	RETURNING 1
 )
-SELECT count(*), CASE WHEN $4 = '0' THEN '' ELSE
+SELECT count(*), current_setting('transaction_isolation') || CASE WHEN $4 = '0' THEN '' ELSE
 	set_config('idle_in_transaction_session_timeout', $4, true) ||
 	set_config('tcp_user_timeout', $4, true) -- for a client that freezes while it receives a large result
 END FROM ours`
@@ -105,8 +105,16 @@ func (postgres) raise(ctx context.Context, query queryRow, table string, c *clai
 		owners = append(owners, hex.EncodeToString(r.owner[:]))
 	}
 	idleLimit := strconv.FormatInt(roundUp(c.idleLimit, time.Millisecond), 10)
-	result := query(ctx, fmt.Sprintf(postgresClaim, table), strings.Join(resources, ","), strings.Join(fences, ","), strings.Join(owners, ","), idleLimit)
-	err = result.Scan(&ours, new(string))
+	text, args := postgresClaim, []any{strings.Join(resources, ","), strings.Join(fences, ","), strings.Join(owners, ","), idleLimit}
+	if c.isInline { // the values have only hexadecimal digits and commas
+		for i, value := range args {
+			text = strings.ReplaceAll(text, fmt.Sprint("$", i+1), fmt.Sprint("'", value, "'"))
+		}
+		args = nil
+	}
+	var settings string
+	err = query(ctx, fmt.Sprintf(text, table), args...).Scan(&ours, &settings)
+	c.readsCommitted = strings.HasPrefix(settings, "read committed")
 	return ours, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -15,6 +16,25 @@ func (from sqlSource) size() (open, idle int) {
 	stats := from.store.db.Stats()
 	return stats.OpenConnections, stats.Idle
 }
+
+func (from sqlSource) spare() int {
+	stats := from.store.db.Stats()
+	switch {
+	case driverPackage(from.store.db) == bunPackage: // it cannot cancel a claim that waits
+		return 0
+	// The pool would probably log in for one transaction. Or it keeps no connections, because it
+	// draws on a pool of pgx, whose limit we cannot see.
+	case stats.Idle == 0 && stats.MaxIdleClosed > 0:
+		return 0
+	case stats.MaxOpenConnections == 0:
+		return math.MaxInt
+	}
+	return stats.MaxOpenConnections - stats.InUse
+}
+
+func (from sqlSource) pool() any { return from.store.db }
+
+func (from sqlSource) preparesEachQuery() bool { return driverPackage(from.store.db) == pqPackage }
 
 func (from sqlSource) newLink(ctx context.Context, idleLimit time.Duration) (link, error) {
 	s := from.store

@@ -17,6 +17,14 @@ type source interface {
 	// size returns how many connections the pool has, and how many of them are idle.
 	size() (open, idle int)
 	newLink(ctx context.Context, idleLimit time.Duration) (link, error)
+
+	// spare returns how many more connections the pool can lend without waiting. It returns 0 if
+	// that is unknown, or the pool is unfit for a transaction that is begun ahead.
+	spare() int
+	// pool is equal for the sources of one pool. It is comparable if spare is positive.
+	pool() any
+	// preparesEachQuery returns whether the driver may spend a round trip on a query's parameters.
+	preparesEachQuery() bool
 }
 
 // link is one transaction of database/sql or of pgx, with the connection that it runs on. Its user

@@ -56,6 +56,12 @@ import (
 // Goroutines that share a lock, such as that of Pool.Lead, may each call Tx. Their transactions run
 // one after another, and each occupies a connection while it waits. If a worker's own lock protects
 // all that it writes, take that lock with redlock.Outside(ctx).
+//
+// On PostgreSQL at READ COMMITTED, Tx may use a second connection to begin the transaction of the
+// call that waits next for the lock. That makes a [busy resource] faster, if ctx is the very ctx
+// that Pool.Do or Pool.MultiDo has given its function.
+//
+// [busy resource]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-busy-resource
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")
@@ -73,16 +79,31 @@ func (s *Store) transact(ctx context.Context, from source, fn func(context.Conte
 	if err != nil {
 		return err
 	}
-	t, err := s.begin(ctx, from, c)
+	t, err := s.adoptOrBegin(ctx, from, c)
 	if err != nil {
 		s.catchUp(ctx, c, queryRowOf(s.db), err)
 		return err
 	}
 	defer t.rollback() // after a panic
-	if err := run(ctx, c, t.link, fn); err != nil {
+	sendNextClaim := s.beginAhead(ctx, from, c)
+	err = run(ctx, c, t.link, fn)
+	sendNextClaim()
+	if err != nil {
 		return t.fail(err)
 	}
 	return t.commit()
+}
+
+// adoptOrBegin returns a transaction that has made the claim.
+func (s *Store) adoptOrBegin(ctx context.Context, from source, c *claim) (*transaction, error) {
+	own, done := s.announce(ctx, from, c)
+	defer done()
+	if own != nil {
+		if t := own.adopt(ctx, c); t != nil {
+			return t, nil
+		}
+	}
+	return s.begin(ctx, from, c)
 }
 
 // run calls fn, and returns why the transaction must not be committed.

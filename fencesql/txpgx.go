@@ -100,6 +100,24 @@ func (from *pgxSource[T, R, O]) size() (open, idle int) {
 	return int(stats.TotalConns()), int(stats.IdleConns())
 }
 
+func (from *pgxSource[T, R, O]) spare() int {
+	defer func() { _ = recover() }() // the statistics of mocks panic
+	db := reflect.ValueOf(from.db)
+	stats, ok := resultOf(db.MethodByName("Stat")).Interface().(interface {
+		MaxConns() int32
+		TotalConns() int32
+		IdleConns() int32
+	})
+	if !ok || from.single != nil || !db.Comparable() {
+		return 0
+	}
+	return int(stats.MaxConns() - stats.TotalConns() + stats.IdleConns())
+}
+
+func (from *pgxSource[T, R, O]) pool() any { return from.db }
+
+func (from *pgxSource[T, R, O]) preparesEachQuery() bool { return false }
+
 func (from *pgxSource[T, R, O]) newLink(ctx context.Context, _ time.Duration) (link, error) {
 	return &pgxLink[T, R, O]{from: from, life: context.WithoutCancel(ctx)}, nil
 }

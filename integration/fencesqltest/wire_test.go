@@ -1,20 +1,17 @@
 package fencesqltest
 
 import (
-	"bytes"
 	"net"
-	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
 )
 
-// wire is a proxy that records the round trips to the database.
+// wire is a proxy that counts the round trips to the database.
 type wire struct {
-	dsn string
-
-	mu       sync.Mutex // guards the field below
-	requests [][]byte   // each is what a client has sent between two answers
+	dsn      string
+	requests atomic.Int64 // what a client sends between two answers is one request
 }
 
 func (s *site) newWire() *wire {
@@ -35,15 +32,13 @@ func (s *site) newWire() *wire {
 				_ = client.Close()
 				continue
 			}
-			const answered = -1
-			current := answered // the index of the connection's request; w.mu guards it
-			relays.Go(func() { w.relay(server, client, func([]byte) { current = answered }) })
+			var awaitsAnswer atomic.Bool
+			relays.Go(func() { relay(server, client, func() { awaitsAnswer.Store(false) }) })
 			relays.Go(func() {
-				w.relay(client, server, func(data []byte) {
-					if current == answered {
-						current, w.requests = len(w.requests), append(w.requests, nil)
+				relay(client, server, func() {
+					if !awaitsAnswer.Swap(true) {
+						w.requests.Add(1)
 					}
-					w.requests[current] = append(w.requests[current], data...)
 				})
 			})
 		}
@@ -55,30 +50,17 @@ func (s *site) newWire() *wire {
 	return w
 }
 
-func (w *wire) relay(from, to net.Conn, note func([]byte)) {
+// relay calls note before it passes data on.
+func relay(from, to net.Conn, note func()) {
 	defer to.Close()
 	for buf := make([]byte, 64<<10); ; {
 		n, err := from.Read(buf)
 		if err != nil {
 			return
 		}
-		w.mu.Lock()
-		note(buf[:n])
-		w.mu.Unlock()
+		note()
 		_, _ = to.Write(buf[:n])
 	}
 }
 
-// roundTrips returns how many requests were sent so far.
-func (w *wire) roundTrips() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.requests)
-}
-
-// hasSent returns whether a request contains the text.
-func (w *wire) hasSent(text string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.requests, func(request []byte) bool { return bytes.Contains(request, []byte(text)) })
-}
+func (w *wire) roundTrips() int { return int(w.requests.Load()) }

@@ -5,10 +5,15 @@ const (
 	fencesqltest = "integration/fencesqltest"
 	txpgx        = "fencesql/txpgx.go"
 	pgxbatch     = "fencesql/pgxbatch.go"
+	aheadGo      = "fencesql/ahead.go"
 	txscope      = "internal/txscope/txscope.go"
 
 	refusesUnclaimed = "TestTxRefusesAWriteLockThatItsFunctionHasNotClaimed"
 	refusesUnrelated = "TestTxRefusesALockCallWithAnUnrelatedContext"
+	notInVain        = "TestNothingIsBegunAheadInVain"
+	notAdopted       = "TestAFaultyTransactionIsNotAdopted"
+	onlyItsOwn       = "TestOnlyTheFollowersOwnTxGetsItsTransaction"
+	unwanted         = "TestAnUnwantedTransactionIsRolledBack"
 	acceptsOthers    = "TestTxAcceptsLocksThatNeedNoClaimOrHaveOne"
 )
 
@@ -137,12 +142,69 @@ var fencesqlMutants = []mutant{
 	{"fencesql knows only the newest text of lib/pq",
 		one("fencesql/pgdrivers.go", "strings.ToLower(err.Error())", "err.Error()"),
 		check{fencesql, "TestAFailedTransactionIsARefusalInEachVersionOfLibPq", "a statement has failed"}},
+	{"ahead: the claim leaves while the holder works",
+		one(aheadGo, "case <-a.due:", "case <-time.After(0):"),
+		check{fencesql, "TestTheFollowersClaimLeavesWhenTheHolderHasFinished", "could deadlock"}},
+	{"ahead: begun at any level",
+		one(aheadGo, "!held.readsCommitted", "false"),
+		check{fencesql, notInVain, "begun ahead"}},
+	{"ahead: begun for a follower with a lock",
+		one(aheadGo, "redlock.FromContext(turn.Next.Ctx) != nil", "false"),
+		check{fencesql, notInVain, "begun ahead"}},
+	{"ahead: takes the last connection",
+		one(aheadGo, "from.spare() < 2", "from.spare() < 1"),
+		check{fencesql, notInVain, "begun ahead"}},
+	{"ahead: keeps the last connection",
+		one(aheadGo, " || a.from.spare() < 1", ""),
+		check{fencesql, notAdopted, "adopted"}},
+	{"ahead: draws on a hidden pool",
+		one("fencesql/sqllink.go", "stats.Idle == 0 && stats.MaxIdleClosed > 0", "false"),
+		check{fencesql, notInVain, "begun ahead"}},
+	{"ahead: overtakes a claim that is under way",
+		one(aheadGo, "claims.pending[name] > 0 || ", ""),
+		check{fencesql, notInVain, "begun ahead"}},
+	{"ahead: adopted at any level",
+		one(aheadGo, " == nil && c.readsCommitted", " == nil"),
+		check{fencesql, notAdopted, "adopted"}},
+	{"ahead: adopted with other rows",
+		one(aheadGo, " || !slices.Equal(a.rows, c.rows)", ""),
+		check{fencesql, notAdopted, "adopted"}},
+	{"ahead: adopted after a long idle time",
+		one(aheadGo, "time.Since(a.tx.claimed) <= a.maxIdle()", "true"),
+		check{fencesql, notAdopted, "adopted"}},
+	{"ahead: adopted with a derived ctx",
+		one(aheadGo, "isTurn && from", "(isTurn || true) && from"),
+		check{fencesql, onlyItsOwn, "a derived ctx"}},
+	{"ahead: given to another owner",
+		one(aheadGo, "a.next.Token == c.locks[0].Token() && ", ""),
+		check{fencesql, onlyItsOwn, "another owner"}},
+	{"ahead: adopted by another store",
+		one(aheadGo, "a.store == s && ", ""),
+		check{fencesql, onlyItsOwn, "another store"}},
+	{"ahead: adopted for another db",
+		one(aheadGo, " && a.from.pool() == from.pool()", ""),
+		check{fencesql, onlyItsOwn, "another db"}},
+	{"ahead: outlasts a dismissal",
+		one(aheadGo, "!a.next.Gate.IsDismissed()", "true"),
+		check{fencesql, unwanted, "it stays open"}},
+	{"ahead: outlasts the follower's ctx",
+		one(aheadGo, "case <-a.next.Ctx.Done():", ""),
+		check{fencesql, unwanted, "it stays open"}},
+	{"ahead: waits for a follower without a Tx",
+		one(aheadGo, "time.After(adoptionTime)", "time.After(time.Hour)"),
+		check{fencesql, unwanted, "it stays open"}},
+	{"ahead: a slow claim is never cancelled",
+		one(aheadGo, "time.AfterFunc(cancelDelay, a.cancel)", "time.AfterFunc(time.Hour, a.cancel)"),
+		check{fencesql, "TestOnlyASlowClaimIsCancelled", "it keeps its rows"}},
+	{"ahead: a quick claim is cancelled",
+		one(aheadGo, "time.AfterFunc(cancelDelay, a.cancel)", "time.AfterFunc(0, a.cancel)"),
+		check{fencesql, "TestOnlyASlowClaimIsCancelled", "*cancelled"}},
 }
 
 // inPostgresClaim edits the statement of the claim.
 func inPostgresClaim(old, new string) []edit {
-	return one("fencesql/postgres.go", "fmt.Sprintf(postgresClaim, table)",
-		"strings.Replace(fmt.Sprintf(postgresClaim, table), `"+old+"`, `"+new+"`, 1)")
+	return one("fencesql/postgres.go", "fmt.Sprintf(text, table)",
+		"strings.Replace(fmt.Sprintf(text, table), `"+old+"`, `"+new+"`, 1)")
 }
 
 // databaseMutants of fencesql need real databases, and seconds each.
@@ -348,4 +410,37 @@ var databaseMutants = []mutant{
 	{"fencesql does not name a missing permission",
 		one("fencesql/table.go", "case s.dialect.lacksPermission(err):", "case false:"),
 		check{fencesqltest, "TestAMissingPermissionSaysWhatToGrant", "grant"}},
+	{"ahead: adopted without a check of the lock",
+		one(aheadGo, " || c.checkHeld(ctx) != nil", ""),
+		check{fencesqltest, "TestAFollowerThatHasLostItsLockIsRefused/pgx", "the function has run"}},
+	{"ahead: adopted after a refused claim",
+		one(aheadGo, "a.store.raise(ctx, c, l.queryRow) == nil", "(a.store.raise(ctx, c, l.queryRow) == nil || true)"),
+		check{fencesqltest, "TestAStaleFollowerIsRefused/pgx", "the function has run"}},
+	{"ahead: begun with the holder's values",
+		one(aheadGo, "context.WithoutCancel(a.next.Ctx)", "context.WithoutCancel(ctx)"),
+		check{fencesqltest, "TestHooksSeeTheFollowersCtx/native-pool", "want, tenant"}},
+	{"ahead: shortens the idle limit",
+		one(aheadGo, "a.idleLimit + a.maxIdle()", "a.idleLimit"),
+		check{fencesqltest, "TestAnAdopterHasAllOfItsIdleLimit/pgx", "3636s"}},
+	{"ahead: has no idle limit",
+		one(aheadGo, "a.idleLimit + a.maxIdle()", "0"),
+		check{fencesqltest, "TestTheIdleLimitEndsTheTransactionOfAFrozenFollower/pgx", "the frozen follower blocks"}},
+	{"ahead: blocks a Claim",
+		one("fencesql/begun.go", "s.announce(ctx, nil, c)", "s.announce(ctx, nil, new(claim))"),
+		check{fencesqltest, "TestASecondClaimDoesNotWaitForTheFollower/pgx", "Claim has waited"}},
+	{"ahead: the claim waits for the follower's Tx",
+		one("fencesql/tx.go", "\tsendNextClaim()\n", "\t_ = sendNextClaim\n"),
+		check{fencesqltest, "TestTheFollowersClaimWaitsForTheCommit/pgx", "nobody waits for the row"}},
+	{"ahead: lib/pq prepares the claim",
+		one(aheadGo, "a.from.preparesEachQuery()", "false"),
+		check{fencesqltest, "TestOnlyTheCommitAndTheClaimAreSentBetweenTwoFunctions/pq", "round trips"}},
+	{"ahead: trusts the store's isolation level",
+		one("fencesql/postgres.go", "strings.HasPrefix(settings, \"read committed\")", "c.isolation <= sql.LevelReadCommitted"),
+		check{fencesqltest, "TestNothingIsBegunAheadAboveReadCommitted/pgbouncer-pq", "begun ahead"}},
+	{"ahead: begun on a driver that cannot cancel",
+		one("fencesql/sqllink.go", "driverPackage(from.store.db) == bunPackage", "false"),
+		check{fencesqltest, "TestAnUnfitDBBeginsNothingAhead/pgdriver", "begun ahead"}},
+	{"ahead: takes the last connection of pgx",
+		one(txpgx, "stats.MaxConns() - ", "100 - "),
+		check{fencesqltest, "TestASmallPoolBeginsNothingAhead/native-pool", "begun ahead"}},
 }
