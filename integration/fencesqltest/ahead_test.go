@@ -17,6 +17,7 @@ import (
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/internal/txscope"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -66,7 +67,8 @@ func (s *site) newPair(db database, further ...string) *pair {
 	return p
 }
 
-const openTransactions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state LIKE 'idle in transaction%'"
+const openTransactions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend' " +
+	"AND xact_start IS NOT NULL AND pid <> pg_backend_pid()"
 
 func (s *site) awaitNumber(want int64, query, complaint string) {
 	s.t.Helper()
@@ -75,14 +77,14 @@ func (s *site) awaitNumber(want int64, query, complaint string) {
 
 // awaitAhead returns, inside the holder's function, once the follower's transaction has begun.
 func (p *pair) awaitAhead() {
-	p.awaitNumber(1, openTransactions+" AND query ILIKE 'begin%'", "nothing was begun ahead")
+	p.awaitNumber(1, openTransactions+" AND state = 'idle in transaction' AND query ILIKE 'begin%'", "nothing was begun ahead")
 	require.NoError(p.t, p.db.QueryRow("SELECT clock_timestamp()").Scan(&p.begunBy))
 }
 
 // hold adds 1 as the holder, and returns once the follower's transaction has made its claim.
 func (p *pair) hold() {
 	require.NoError(p.t, p.store.Tx(p.holder, then(add(1), p.awaitAhead)))
-	p.awaitNumber(1, openTransactions+" AND backend_xid IS NOT NULL", "nothing was claimed ahead")
+	p.awaitNumber(1, openTransactions+" AND state = 'idle in transaction' AND backend_xid IS NOT NULL", "nothing was claimed ahead")
 }
 
 // follow adds 10, and returns whether its transaction is the one that awaitAhead has seen.
@@ -111,6 +113,51 @@ func TestAFollowerAdoptsItsTransaction(t *testing.T) {
 		require.True(t, p.follow(p.follower, p.store), "not adopted")
 		require.ErrorIs(t, p.store.Tx(p.holder, forbidden(t)), fencesql.ErrStale)
 		p.requireBooks(111)
+	})
+}
+
+// Callers of two pools book by reading and writing, with functions of each kind. A slow Redis keeps
+// the followers at their gates for longer.
+func TestRealFollowersAdoptAndLoseNoUpdate(t *testing.T) {
+	on(t, aheadBackends, func(t *testing.T, s *site) {
+		p := &pair{site: s, store: s.newStore(s.open(s.dsn), fencesql.WithIdleLimit(time.Hour))}
+		otherStore := s.newStore(p.store.db)
+		var booked, adopted, lastWrite atomic.Int64
+		book := func(ctx context.Context, store store) error {
+			booked.Add(1)
+			return store.Tx(ctx, func(ctx context.Context, tx txn) error {
+				var began, now time.Time
+				err := errors.Join(add(1)(ctx, tx), tx.queryRow(ctx, "SELECT now(), clock_timestamp() FROM pg_sleep(0.02)").Scan(&began, &now))
+				if began.UnixMicro() < lastWrite.Swap(now.UnixMicro()) {
+					adopted.Add(1)
+				}
+				return err
+			})
+		}
+		once := func(ctx context.Context) error { return book(ctx, p.store) }
+		functions := []func(context.Context) error{
+			once, once, once, once, once,
+			func(context.Context) error { return nil },
+			func(ctx context.Context) error { return errors.Join(once(ctx), once(ctx)) },
+			func(ctx context.Context) error { return book(ctx, otherStore) },
+		}
+		s.node.Delay(5 * time.Millisecond)
+		var results []func() error
+		for _, pool := range []*redlock.Pool{s.pool, s.newPool()} {
+			for i, fn := range functions {
+				resources := []string{s.account(), s.others()[i%3]}[:1+i%2]
+				results = append(results, background(func() error {
+					ctx := s.patient(t.Context())
+					return errors.Join(pool.MultiDo(ctx, resources, fn), pool.MultiDo(ctx, resources, fn))
+				}))
+			}
+		}
+		for _, result := range results {
+			assert.NoError(t, result())
+		}
+		p.requireBooks(100 + booked.Load())
+		t.Logf("%d of %d transactions were adopted", adopted.Load(), booked.Load())
+		require.Positive(timing.Sensitive(t), adopted.Load())
 	})
 }
 
