@@ -64,8 +64,8 @@ var claims = struct {
 // beginAhead begins the transaction of the follower of ctx's lock, if that is likely to be adopted.
 // held is the holder's claim. Call sendClaim when the holder's function has returned.
 func (s *Store) beginAhead(ctx context.Context, from source, held *claim) (sendClaim func()) {
-	turn, ok := ctx.(*txscope.Turn)
-	if !ok || turn.Next == nil || !held.readsCommitted || isClosed(turn.Next.Gate.Done()) ||
+	turn := turnOf(ctx)
+	if turn == nil || turn.Next == nil || !held.readsCommitted || isClosed(turn.Next.Gate.Done()) ||
 		redlock.FromContext(turn.Next.Ctx) != nil || from.spare() < 2 {
 		return func() {}
 	}
@@ -82,6 +82,16 @@ func (s *Store) beginAhead(ctx context.Context, from source, held *claim) (sendC
 		go a.expire()     // ends at most adoptionTime after the gate, or with its discard
 	}
 	return a.sendClaim
+}
+
+// turnOf returns nil unless ctx has no outer lock, and only the values with which its lock was
+// requested. By further values, a hook could have begun another transaction. A reentrant Do also
+// gives its function a Turn, but with the values of its own caller.
+func turnOf(ctx context.Context) *txscope.Turn {
+	if turn, ok := ctx.(*txscope.Turn); ok && len(redlock.AllFromContext(ctx)) <= 1 {
+		return turn
+	}
+	return nil
 }
 
 // register adds a to claims, unless its claim could overtake another one.
@@ -199,9 +209,7 @@ func (a *ahead) discard() {
 // announce records that the claim c is under way, until done is called. It returns the transaction
 // that was begun for c, if from is its source, and discards any other that c could wait for.
 func (s *Store) announce(ctx context.Context, from source, c *claim) (own *ahead, done func()) {
-	// A derived ctx may have values by which a hook would have begun another transaction.
-	_, isTurn := ctx.(*txscope.Turn)
-	mayAdopt := isTurn && from != nil && len(c.locks) == 1
+	mayAdopt := from != nil && turnOf(ctx) != nil
 	claims.Lock()
 	defer claims.Unlock()
 	for _, name := range c.resources {

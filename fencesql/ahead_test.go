@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/txscope"
 	"github.com/stretchr/testify/require"
 )
@@ -253,11 +254,15 @@ func TestOnlyTheFollowersOwnTxGetsItsTransaction(t *testing.T) {
 	_, otherDB := newFake(t, Postgres)
 	otherStore, err := New(s.db, Postgres, WithIsolation(sql.LevelSerializable))
 	require.NoError(t, err)
-	ctx := locked(t.Context(), t, "a")
-	turn := &txscope.Turn{Context: ctx}
+	pool := newPool(t)
+	l, err := pool.Lock(t.Context(), "a")
+	require.NoError(t, err)
+	reentrant, err := pool.Lock(l.Context(), "a", redlock.WithNested())
+	require.NoError(t, err)
+	turn := &txscope.Turn{Context: l.Context()}
 	gets := func(ctx context.Context, store *Store, from source) bool {
 		a := &ahead{store: s, from: sqlSource{s}, cancel: func() {},
-			next:    &txscope.Follower{Resources: []string{"a"}, Token: locksOf(turn)[0].Token()},
+			next:    &txscope.Follower{Resources: []string{"a"}, Token: l.Token()},
 			removed: make(chan struct{}), discarded: make(chan struct{}), prepared: make(chan struct{})}
 		close(a.prepared)
 		require.True(t, a.register())
@@ -269,6 +274,7 @@ func TestOnlyTheFollowersOwnTxGetsItsTransaction(t *testing.T) {
 	}
 	require.True(t, gets(turn, s, sqlSource{s}))
 	require.False(t, gets(context.WithoutCancel(turn), s, sqlSource{s}), "a derived ctx")
+	require.False(t, gets(&txscope.Turn{Context: reentrant.Context()}, s, sqlSource{s}), "a reentrant lock")
 	require.False(t, gets(&txscope.Turn{Context: locked(t.Context(), t, "a")}, s, sqlSource{s}), "another owner")
 	require.False(t, gets(turn, otherStore, sqlSource{otherStore}), "another store")
 	require.False(t, gets(turn, s, sqlSource{otherDB}), "another db")
