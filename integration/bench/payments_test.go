@@ -51,14 +51,14 @@ type bank struct {
 // checks the idempotency key and the funds, and writes two balances, two entries, the transfer and
 // an outbox event.
 func BenchmarkPayments(b *testing.B) {
-	bank := openBank(b)
+	bank := openBank(b, distance{2})
 	var ls []locker
 	instances := map[string][]payFunc{}
 	for _, v := range []struct {
 		name string
 		open func(testing.TB) payFunc
 	}{
-		{"row locks", bank.byRowLocks}, {"row locks, batched", bank.byBatchedRowLocks}, {redsyncName, bank.byRedsync},
+		{rowLocksName, bank.byRowLocks}, {"row locks, batched", bank.byBatchedRowLocks}, {redsyncName, bank.byRedsync},
 		{redlockName, bank.byRedlock}, {"redlock, pgxpool", bank.byRedlockOnPgxpool},
 		{"redlock, payer only", bank.byPayersLock}, {"redlock, batched", bank.byLedger},
 	} {
@@ -96,9 +96,9 @@ func betweenAny() (from, to string) {
 	return fmt.Sprint(i), fmt.Sprint((i + 1 + rand.IntN(bankAccounts-1)) % bankAccounts)
 }
 
-func openBank(b testing.TB) *bank {
+func openBank(b testing.TB, d distance) *bank {
 	database := databases.Start(b).Postgres(b)
-	there := far(b, append(startNodes(b).URLs(), "postgres://"+database.Addr), distance{2})
+	there := far(b, append(startNodes(b).URLs(), "postgres://"+database.Addr), d)
 	database.Addr = hostPort(b, there[nodes])
 	k := &bank{urls: there[:nodes], db: database.Open(b)}
 	k.db.SetMaxOpenConns(bankConns)
@@ -114,21 +114,30 @@ func openBank(b testing.TB) *bank {
 	return k
 }
 
-// measure has the callers pay without a pause for d, waits for the payments under way, and checks
+// measure has bankCallers pay without a pause for d, waits for the payments under way, and checks
 // the books.
 func (k *bank) measure(b testing.TB, instances []payFunc, d time.Duration, draw func() (from, to string)) sample {
 	ctx, cancel := context.WithTimeout(context.Background(), d+2*time.Minute)
 	defer cancel()
-	var callers sync.WaitGroup
+	took, elapsed := k.payFor(ctx, b, instances, bankCallers, d, draw)
+	k.book(b, len(took))
+	return sample{perSec: float64(len(took)) / elapsed.Seconds(), p50: quantile(took, 0.5), p99: quantile(took, 0.99)}
+}
+
+// payFor has the callers begin payments for d, and returns the time of each one that has succeeded.
+// If ctx is cancelled, the payments that still wait may fail.
+func (k *bank) payFor(ctx context.Context, b testing.TB, instances []payFunc, callers int, d time.Duration,
+	draw func() (from, to string)) (took []time.Duration, elapsed time.Duration) {
+	var running sync.WaitGroup
 	var mu sync.Mutex // guards took
-	var took []time.Duration
 	start := time.Now()
-	for i := range bankCallers {
-		callers.Go(func() {
+	for i := range callers {
+		running.Go(func() {
 			for began := time.Now(); began.Sub(start) < d; began = time.Now() {
 				t := ledger.Transfer{Key: fmt.Sprint("payment-", k.keys.Add(1)), Amount: 1}
 				t.From, t.To = draw()
-				if !assert.NoError(b, instances[i%len(instances)](ctx, t)) {
+				err := instances[i%len(instances)](ctx, t)
+				if errors.Is(err, context.Canceled) && ctx.Err() != nil || !assert.NoError(b, err) {
 					return
 				}
 				mu.Lock()
@@ -137,11 +146,14 @@ func (k *bank) measure(b testing.TB, instances []payFunc, d time.Duration, draw 
 			}
 		})
 	}
-	callers.Wait()
-	s := sample{perSec: float64(len(took)) / time.Since(start).Seconds(), p50: quantile(took, 0.5), p99: quantile(took, 0.99)}
-	k.booked += len(took)
+	running.Wait()
+	return took, time.Since(start)
+}
+
+// book notes further acknowledged payments, and checks the books.
+func (k *bank) book(b testing.TB, payments int) {
+	k.booked += payments
 	k.audit(b)
-	return s
 }
 
 // audit checks that the acknowledged payments, and no others, are in all tables, and that each
@@ -159,29 +171,45 @@ func (k *bank) audit(b testing.TB) {
 
 func (k *bank) byRowLocks(testing.TB) payFunc {
 	return func(ctx context.Context, t ledger.Transfer) error {
-		return k.unfenced(ctx, t, readForPayment+" FOR UPDATE")
+		return k.unfenced(ctx, func(ctx context.Context, tx *sql.Tx) error { return pay(ctx, tx, t, readForPayment+" FOR UPDATE") })
 	}
 }
 
-// byRedsync uses the faster driver. An instance's callers queue in front of it, so that only one of
-// them polls Redis for an account, and can do so every few milliseconds. FailFast gains nothing at
-// equal distances. Its transaction has no fence, and so one statement less.
+// byRedsync has no fence in its transaction, and so one statement less.
 func (k *bank) byRedsync(b testing.TB) payFunc {
+	locked := k.newRedsync(b)
+	return func(ctx context.Context, t ledger.Transfer) error {
+		return locked(ctx, []string{min(t.From, t.To), max(t.From, t.To)}, func(ctx context.Context) error {
+			return k.unfenced(ctx, func(ctx context.Context, tx *sql.Tx) error { return pay(ctx, tx, t, readForPayment) })
+		})
+	}
+}
+
+// newRedsync returns a function that runs work under the locks of accounts, which it takes in their
+// order. The end of ctx interrupts neither an acquire nor the work.
+//
+// It uses the faster driver. An instance's callers queue in front of redsync, so that only one of
+// them polls Redis for an account, and can do so every few milliseconds. FailFast gains nothing at
+// equal distances.
+func (k *bank) newRedsync(b testing.TB) func(ctx context.Context, accounts []string, work func(context.Context) error) error {
 	l := redsyncLocker(onRueidis(b, k.urls), redsync.WithExpiry(defaultTTL), redsync.WithTries(1<<30),
 		redsync.WithRetryDelayFunc(func(int) time.Duration { return rand.N(10 * time.Millisecond) }))
 	var queues sync.Map // a *sync.Mutex for each account
-	return func(ctx context.Context, t ledger.Transfer) (err error) {
-		for _, account := range []string{min(t.From, t.To), max(t.From, t.To)} {
+	return func(ctx context.Context, accounts []string, work func(context.Context) error) error {
+		for _, account := range accounts {
 			queue, _ := queues.LoadOrStore(account, new(sync.Mutex))
 			queue.(*sync.Mutex).Lock()
 			defer queue.(*sync.Mutex).Unlock()
-			unlock, err := l.lock(ctx, "redsync:"+account)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			unlock, err := l.lock(context.WithoutCancel(ctx), "redsync:"+account)
 			if err != nil {
 				return err
 			}
 			defer unlock() // after a failure the key expires, and the delay counts
 		}
-		return k.unfenced(ctx, t, readForPayment)
+		return work(context.WithoutCancel(ctx))
 	}
 }
 
@@ -203,15 +231,18 @@ func (k *bank) byPayersLock(b testing.TB) payFunc {
 	require.NoError(b, err)
 	return func(ctx context.Context, t ledger.Transfer) error {
 		return pool.Do(ctx, "account:"+t.From, func(ctx context.Context) error {
-			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
-				if _, err := approve(ctx, tx, t, readForPayment); err != nil {
-					return err
-				}
-				_, err := tx.ExecContext(ctx, addToBalances+recordPayment, t.Key, t.From, t.To, t.Amount)
-				return err
-			})
+			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { return withdraw(ctx, tx, t) })
 		})
 	}
+}
+
+// withdraw is pay under the payer's lock alone.
+func withdraw(ctx context.Context, tx *sql.Tx, t ledger.Transfer) error {
+	if _, err := approve(ctx, tx, t, readForPayment); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, addToBalances+recordPayment, t.Key, t.From, t.To, t.Amount)
+	return err
 }
 
 // byLedger is the code of examples/payments, without HTTP.
@@ -238,13 +269,20 @@ func (k *bank) openLedger(b testing.TB) *ledger.Ledger {
 	return books
 }
 
-func (k *bank) unfenced(ctx context.Context, t ledger.Transfer, read string) error {
-	tx, err := k.db.BeginTx(ctx, nil)
+// unfenced runs fn in a plain transaction. ctx limits only the wait for a connection.
+func (k *bank) unfenced(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
+	conn, err := k.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx = context.WithoutCancel(ctx)
+	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback()
-	if err := pay(ctx, tx, t, read); err != nil {
+	if err := fn(ctx, tx); err != nil {
 		return err
 	}
 	return tx.Commit()

@@ -49,7 +49,7 @@ type Call struct {
 	// shares says that it has a part in the read lock of another call, and is in no line any more.
 	shares bool
 	// run is the locks that it follows, one after another; zero unless it is a follower.
-	run streak
+	run run
 	// wake receives when another goroutine has set asking or shares; nil until the call has to
 	// sleep.
 	wake chan struct{}
@@ -235,7 +235,7 @@ func (c *Call) Won(lock any) {
 		l.queueNextCall()
 	}
 	if isBusy && !l.reads {
-		ls.chooseFollower(c.run, l.keys, lock)
+		c.chooseFollower(lock)
 	}
 }
 

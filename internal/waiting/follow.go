@@ -16,23 +16,46 @@ import (
 const (
 	runLocks = 32
 	runTime  = 100 * time.Millisecond
+	// busyCycle is the time within which the turn should come back to each of many busy processes.
+	// It is well below the waits that callers commonly allow.
+	busyCycle = time.Second
 )
 
-// chooseFollower begins the round of a follower for the lock on keys that was just won, and that is
-// the next of a run. ls.mu must be held.
-func (ls *Lines) chooseFollower(run streak, keys []string, lock any) {
-	now := ls.Clock.Mono()
-	if run.locks++; run.locks == 1 {
-		run.since = now
+// run is the locks that have followed each other so far.
+type run struct {
+	locks        int
+	since, until clock.Mono
+}
+
+// newRun returns the run that begins with the lock of c.
+//
+// Twenty processes with runs of runTime would each wait for 2 s, and all calls with that limit
+// would be refused. So the longer the line has waited for its turn, the shorter is its run, down to
+// a streak. A call for several keys needs no such rule, because its own arrival is its place.
+func (c *Call) newRun(now clock.Mono) run {
+	lasts := runTime
+	if len(c.line.keys) == 1 {
+		waited := now.Sub(c.arrival.local.Add(c.lines.Clock.Missed()))
+		lasts = min(max((busyCycle-waited)/4, streakTime), runTime)
 	}
-	if run.locks >= runLocks || now >= run.since.Add(runTime) {
+	return run{since: now, until: now.Add(lasts)}
+}
+
+// chooseFollower begins the round of a follower for the lock that c has just won. ls.mu must be
+// held.
+func (c *Call) chooseFollower(lock any) {
+	ls, run, now := c.lines, c.run, c.lines.Clock.Mono()
+	if run.locks == 0 {
+		run = c.newRun(now)
+	}
+	if run.locks++; run.locks >= runLocks || now >= run.until {
 		return
 	}
 	var next *Call
-	for _, key := range keys {
-		for _, c := range [...]*Call{ls.firstInLine(key, now), ls.blocked.first(key, now)} {
-			if c != nil && (next == nil || c.rank.Since < next.rank.Since) {
-				next = c
+	for _, key := range c.line.keys {
+		for _, first := range [...]*Call{ls.firstInLine(key, now), ls.blocked.first(key, now)} {
+			if first != nil && (next == nil || first.rank.Since < next.rank.Since) {
+				next = first
 			}
 		}
 	}
@@ -63,7 +86,7 @@ func (ls *Lines) firstInLine(key string, now clock.Mono) *Call {
 func (c *Call) Unfollow() {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
-	c.asking, c.run, c.line.timing.due = false, streak{}, 0
+	c.asking, c.run, c.line.timing.due = false, run{}, 0
 }
 
 // blockedCalls has the calls for several keys that are not late, by their blocking key, and then by
