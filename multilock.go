@@ -11,10 +11,12 @@ import (
 // MultiLock waits for all of the resources, and takes either all or none. It accepts at most 1 024
 // resources, with 256 KiB of names, returns one handle, and takes one round trip per node. Order
 // and duplicates do not matter, and calls for overlapping sets cannot deadlock. While one resource
-// is held, other calls can take the rest. If the resources are busy in turn for more than a second,
-// the call [reserves the free ones] for a limited time, so that it does not starve. If a majority
-// of nodes loses any of the resources, the whole lock is lost.
+// is held, other calls can take the rest, except for some round trips while the call is [next in
+// its pool]. If the resources are busy in turn for more than a second, the call [reserves the free
+// ones] for a limited time, so that it does not starve. If a majority of nodes loses any of the
+// resources, the whole lock is lost.
 //
+// [next in its pool]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#followers
 // [reserves the free ones]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#a-multilock-of-busy-resources
 func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
 	call := optionsOfCall(opts)

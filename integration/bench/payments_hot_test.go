@@ -12,8 +12,8 @@ import (
 
 const rowLocksName = "row locks"
 
-// hotWork is what the owners of the hot account do, in each variant.
-type hotWork struct {
+// hotLoad is what the owners of the hot account do, in each variant.
+type hotLoad struct {
 	name                       string
 	draw                       func() (from, to string)
 	books                      bool
@@ -26,7 +26,7 @@ func BenchmarkHotAccount(b *testing.B) {
 	for _, d := range []distance{{2}, {20}} {
 		b.Run(d.String(), func(b *testing.B) {
 			k := openBank(b, d)
-			for _, w := range []hotWork{
+			for _, w := range []hotLoad{
 				{name: "1 ms", draw: fromHot, redlock: k.sleepByRedlock, redsync: k.sleepByRedsync, rowLocks: k.sleepByRowLock},
 				{name: "withdrawal", draw: fromHot, books: true, redlock: k.byPayersLock, redsync: k.byPayersRedsync, rowLocks: k.byRowLocks},
 				{name: "transfer", draw: toHot, books: true, redlock: k.byRedlock, redsync: k.byRedsync, rowLocks: k.byRowLocks},
@@ -41,7 +41,7 @@ func BenchmarkHotAccount(b *testing.B) {
 }
 
 // compareHot adds the rows for one caller in each pool, and for many.
-func (k *bank) compareHot(b *testing.B, t *table, d distance, w hotWork, pools int) {
+func (k *bank) compareHot(b *testing.B, t *table, d distance, w hotLoad, pools int) {
 	ls := []locker{{name: redlockName}, {name: redsyncName}, {name: rowLocksName}}
 	instances := map[string][]payFunc{}
 	for i, open := range []func(testing.TB) payFunc{w.redlock, w.redsync, w.rowLocks} {
@@ -64,7 +64,7 @@ func (k *bank) compareHot(b *testing.B, t *table, d distance, w hotWork, pools i
 
 // measureHot is bank.measure, but the calls that still wait after d give up, and the rate counts
 // from the end of the first call.
-func (k *bank) measureHot(b testing.TB, instances []payFunc, callers int, d time.Duration, w hotWork) sample {
+func (k *bank) measureHot(b testing.TB, instances []payFunc, callers int, d time.Duration, w hotLoad) sample {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer time.AfterFunc(d, cancel).Stop()

@@ -3,7 +3,7 @@ package mutants
 import "slices"
 
 // libraryMutants edit the library's Go code.
-var libraryMutants = slices.Concat(rootMutants, voterMutants, stockMutants, transportMutants, windowMutants, lateMutants, holdMutants, workMutants, bridgeMutants, splitVoteMutants, orderMutants,
+var libraryMutants = slices.Concat(rootMutants, voterMutants, stockMutants, transportMutants, windowMutants, lateMutants, followMutants, holdMutants, workMutants, bridgeMutants, splitVoteMutants, orderMutants,
 	abandonedMutants, turnMutants)
 
 const locktest = "internal/locktest"

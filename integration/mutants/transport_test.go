@@ -6,7 +6,7 @@ var transportMutants = []mutant{
 		one("internal/node/undo.go", "case try.released && second > try.latest:", "case try.released && second > 0:"),
 		check{"internal/node", "TestAnUndoOfADoubtfulRequestOutlivesItsSecond", `Empty(t, p.Owner("a"))`}},
 	{"renewals wait behind acquires",
-		one("internal/node/queue.go", "	case q.Op == protocol.Acquire:", "	case !q.Op.Releases():"),
+		one("internal/node/queue.go", "	case q.Op == protocol.Acquire, q.Op == protocol.Follow:", "	case !q.Op.Releases():"),
 		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:3]"}},
 	{"next call not woken by Unlock",
 		one("internal/waiting/unlock.go", "	release(protocol.Retake(c.place))\n", "	if release(protocol.Retake(c.place)); true {\n		return\n	}\n"),

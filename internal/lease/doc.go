@@ -17,6 +17,7 @@
 //   - A renewal "refills" a node if it finds keys missing there and sets them again.
 //   - A "revocation mark" is the value that replaces the token when an operator revokes the lock.
 //   - A lock is "in transit" between Handoff and Adopt.
+//   - A holder "passes" its keys to a follower, or "dismisses" that follower (follow.go).
 //
 // # How it is driven
 //
@@ -51,7 +52,8 @@
 // majority can have it. The round may be a renewal, the release of Unlock, or a handoff. The reason
 // is [Taken], or [Revoked] if revocation marks still keep rivals out. A silent node is no evidence
 // of a loss. A restarted node that waits for its vote may still confirm a renewal (bridge.go), but
-// counts as revoked once another node shows a revocation.
+// counts as revoked once another node shows a revocation. A follower is lost with the holder whose
+// keys it has got.
 //
 // A loss ends all handles and their contexts. After a loss before the deadline, the lock drains: it
 // is not renewed, but its remaining keys stay until the last Unlock or the deadline, so that the

@@ -151,8 +151,8 @@ func (g *Gate) Leave() (passed bool) {
 }
 
 // passKeys decides whether the release r passes the keys to a follower. It returns the gate if the
-// sender of r must open it. Only the Unlock of a held lock can; see dismiss's callers for what
-// rules that out earlier.
+// sender of r must open it. Only the Unlock of a held lock passes keys on, and any other release
+// dismisses the follower.
 func (a *Acquisition) passKeys(r *Round) (toOpen *Gate) {
 	run := a.gates()
 	if run.own != nil {

@@ -112,3 +112,25 @@ func TestAReleaseStaysListedAfterOurClockWasPutForward(t *testing.T) {
 		})
 	}
 }
+
+func TestAFollowersReleaseIsNotFinalWhileKeysMayStillBePassedToIt(t *testing.T) {
+	var u undoer
+	pass, own := request(protocol.Unlock), request(protocol.Unlock)
+	pass.Token, pass.Next = "holder", protocol.PassTo(&protocol.Heir{Token: own.Token}, pass.Keys, pass.Keys)
+	u.add(pass, 0, 0)
+	require.False(t, u.isFinal(own.Token, protocol.Granted), "a late pass would leave the key")
+
+	u.add(own, 0, time.Millisecond)
+	due := u.take(clock.Mono(time.Millisecond), false)
+	u.settle([]undoTry{{undo: due[1], released: true}, {undo: due[0], released: true}}, 1, 0)
+	require.Equal(t, 1, u.list.len(), "the pass may have come between the two")
+	u.settle([]undoTry{{undo: u.take(clock.Mono(undoRetry), false)[0], released: true}}, 1, 0)
+	require.Zero(t, u.list.len())
+}
+
+func TestAPassLeavesBeforeItsFollowersRenewal(t *testing.T) {
+	pass := request(protocol.Unlock)
+	pass.Next = protocol.PassTo(new(protocol.Heir), pass.Keys, pass.Keys)
+	require.Equal(t, laneOf(request(protocol.Renew).Question), laneOf(pass.Question), "the renewal can overtake the pass")
+	require.Equal(t, laneOf(request(protocol.Acquire).Question), laneOf(request(protocol.Follow).Question), "a follower can overtake its holder")
+}

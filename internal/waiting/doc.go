@@ -35,7 +35,7 @@
 //     once, and fewer do after a short wait (offer.go).
 //  2. This process unlocks. No message is needed: [Lines.LockEnded] has the next call's acquire
 //     follow the release on each connection, unless it is time to let other processes go first
-//     (unlock.go).
+//     (unlock.go). Usually that call has asked even earlier, as the holder's follower (follow.go).
 //  3. Nobody unlocks, or the wake-up is lost. About once a second the poll asks the nodes when the
 //     keys expire, and makes a round due for that time (poll.go). A call that gets no wake-ups, or
 //     no quorum of answers, asks again after a pause (Call.Refused).

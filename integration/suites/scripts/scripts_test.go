@@ -147,6 +147,15 @@ func TestScriptRefillsAKeyOnAFullServer(t *testing.T) {
 	})
 }
 
+func TestScriptPassesAKeyOnAFullServer(t *testing.T) {
+	inShell(t, func(t *testing.T, s shell) {
+		s.expect("acquire a mine", "1 granted")
+		require.NoError(t, s.c.ConfigSet(bg, "maxmemory", "1").Err())
+		defer s.c.ConfigSet(bg, "maxmemory", "0")
+		require.Regexp(t, `^a = next \S+s$`, s.expect("unlock a mine action=^1next", "0 released"))
+	})
+}
+
 func TestScriptStoresARosterOnAFullServer(t *testing.T) {
 	inShell(t, func(t *testing.T, s shell) {
 		s.expect(`mark redlock:node "" m roster "" r1`, "1")
