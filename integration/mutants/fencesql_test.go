@@ -384,7 +384,7 @@ var databaseMutants = []mutant{
 		one(txpgx, "wire.IsBusy()", "false"),
 		check{fencesqltest, "TestABatchThatIsLeftOpenIsNamedAndCommitsNothing", "close all rows"}},
 	{"fencesql does not know the size of a pool of pgx",
-		one(txpgx, `"Stat"`, `"None"`),
+		one(txpgx, `(from.db).MethodByName("Stat")`, `(from.db).MethodByName("None")`),
 		check{fencesqltest, "TestForgottenPooledConnectionsFailNoTx/native-pool", "connections in a row have failed"}},
 	{"fencesql takes a savepoint of pgx for another transaction",
 		one("fencesql/pgdrivers.go", "if wire := pgxWireOf(tx); wire != nil", "if wire := pgxWireOf(tx); false"),
