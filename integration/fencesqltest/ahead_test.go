@@ -141,13 +141,15 @@ func TestRealFollowersAdoptAndLoseNoUpdate(t *testing.T) {
 			func(ctx context.Context) error { return errors.Join(once(ctx), once(ctx)) },
 			func(ctx context.Context) error { return book(ctx, otherStore) },
 		}
-		s.node.Delay(5 * time.Millisecond)
+		s.node.Delay(13 * time.Millisecond)
 		var results []func() error
 		for _, pool := range []*redlock.Pool{s.pool, s.newPool()} {
 			for i, fn := range functions {
 				resources := []string{s.account(), s.others()[i%3]}[:1+i%2]
 				results = append(results, background(func() error {
-					ctx := s.patient(t.Context())
+					// A caller may wait for all the others, and so needs more than the usual time.
+					ctx, cancel := context.WithTimeout(t.Context(), 6*patience)
+					defer cancel()
 					return errors.Join(pool.MultiDo(ctx, resources, fn), pool.MultiDo(ctx, resources, fn))
 				}))
 			}
