@@ -9,7 +9,8 @@ import (
 // a call of the same pool that makes its acquire while the holder still works.
 //
 // A type assertion tells a *Turn from every ctx that is derived from it. So it proves that the ctx
-// has no values but those of Do's caller, and the lock.
+// has no values but those of Do's caller, and the lock. A reentrant Do gets a Turn, too, although
+// its caller is not the one that has waited for the lock.
 type Turn struct {
 	context.Context
 	Next *Follower // nil if no call follows this lock
