@@ -36,6 +36,8 @@
 //     2 000 states each.
 //   - Handoff: three adopters; late and lost requests, old data. Search: bounded.
 //   - Revocation: an operator against a holder. Search: exhaustive, 106 000 states.
+//   - Gate: a holder, two followers and a rival on one node; lost, late and repeated requests,
+//     restarts, old data, revocation, lock delays. Search: exhaustive, 147 000 states.
 package main
 
 import (
@@ -60,7 +62,7 @@ type run struct {
 func runs() []run {
 	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(), followingRuns(),
 		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns(),
-		clusterRuns(), migrationRuns(), slotsRuns(), rosterRuns())
+		clusterRuns(), migrationRuns(), slotsRuns(), rosterRuns(), gateRuns())
 }
 
 func main() {
