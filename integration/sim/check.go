@@ -65,6 +65,8 @@ const (
 	ruleBlocks   = "a resource stays taken for too long"
 	ruleError    = "the work's error is wrong"
 	ruleJob      = "a job does not run once"
+	ruleFreed    = "keys are freed under a follower"
+	ruleInherits = "a follower outlasts the loss of its predecessor"
 	ruleMaxWait  = "WithMaxWait is not kept"
 )
 
@@ -86,6 +88,9 @@ type checker struct {
 	// kepts says until when nodes may have tokens without a handle: handoffs, minimum holds and
 	// lock delays.
 	kepts map[string]time.Duration
+	// givenBack says, by token, when a caller was last done with a handle, and foundLost when the call
+	// of a lock with a follower has returned that the nodes had lost it.
+	givenBack, foundLost map[string]time.Duration
 	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
 	// differ.
 	loose bool
@@ -100,6 +105,7 @@ type checker struct {
 func newChecker(w *world) *checker {
 	return &checker{w: w, tampered: map[string]tampering{}, calls: map[*waiting]bool{}, claimed: map[*client][]*claim{},
 		last: map[string]*hold{}, wrote: map[string]*hold{}, reads: map[string]bool{}, kepts: map[string]time.Duration{},
+		givenBack: map[string]time.Duration{}, foundLost: map[string]time.Duration{},
 		orphans: map[suspect]bool{}, seen: map[suspect]time.Duration{}}
 }
 
@@ -142,6 +148,7 @@ func (k *checker) took(h *hold) bool {
 		k.overlaps(h)
 		return true
 	}
+	k.followed(h)
 	if h.minHold > 0 {
 		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
 		_, rest := h.restOfHold(h.c.machine.now() - h.called)
@@ -162,6 +169,7 @@ func (k *checker) took(h *hold) bool {
 	k.counted()
 	k.overlaps(h)
 	k.vouched(h, now)
+	k.backed(h, now)
 	k.carried(h)
 	k.rises(h)
 	k.taken(h.resources)
@@ -175,12 +183,12 @@ func (k *checker) rises(h *hold) {
 		if h.reads {
 			before = k.wrote[r] // readers may have the same fence
 		}
-		if before != nil && h.fence <= before.fence && (h.clouded() || k.tampered[h.Token()] >= shaken) {
+		if before != nil && h.fence <= before.highestFence() && (h.clouded() || k.tampered[h.Token()] >= shaken) {
 			// Its keys vanished between the grant and now, and nobody could see that: a store
 			// refuses it.
 			continue
 		}
-		if before != nil && !k.loose && h.fence <= before.fence {
+		if before != nil && !k.loose && h.fence <= before.highestFence() {
 			k.violate(ruleFence, "%v after %v", h, before)
 		}
 		if !h.reads {
@@ -251,6 +259,7 @@ func (k *checker) look() {
 		k.back(h, now)
 		k.leased(h, now)
 		k.vouched(h, now)
+		k.backed(h, now)
 	}
 	k.counted()
 	k.kept()

@@ -86,6 +86,9 @@ func (l *link) receive(far net.Conn, there chan<- *packet) {
 		if k.commands = append(k.commands, args); r.Buffered() == 0 {
 			l.asked.Add(1)
 			k.fate = l.fate()
+			if passes, accident := l.c.w.succession.note(k.commands), l.toPasses.Load(); passes && accident != nil {
+				(*accident)(&k.fate)
+			}
 			k.due = time.Now().Add(k.there)
 			k.awaitWork = l.h.toil(k)
 			there <- k

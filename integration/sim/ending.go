@@ -21,6 +21,8 @@ func (k *checker) gave(h *hold) {
 		return
 	}
 	k.covered(h)
+	k.backed(h, time.Now())
+	k.givenBack[h.Token()] = k.w.now()
 	if p := k.w.plan; h.pool.isClosed() { // Close leaves the keys of a held lock to expire
 		stay := p.TTL
 		if !p.steady() { // a node may have missed the shortening of a lease
@@ -66,6 +68,7 @@ func (k *checker) evidentLoss(h *hold) string {
 func (k *checker) result(h *hold, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.notePredecessorsLoss(h, err)
 	var lost *redlock.LostError
 	switch {
 	case h.c.gone():

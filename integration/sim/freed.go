@@ -20,7 +20,7 @@ func (k *checker) stopped(h *hold) {
 	}
 	lost, isLost := errors.AsType[*redlock.LostError](h.Err())
 	from := k.w.now()
-	delay := h.lockDelay(from - k.firstGrant(h.root) + h.c.machine.ticks.Tick)
+	delay := h.lockDelay(from - k.wonAt(h.root) + h.c.machine.ticks.Tick)
 	if isLost && lost.Reason == redlock.LossMaxHold {
 		// Its lock delay has begun by then. Stopping in good order calls that off, unless the lock
 		// was to be kept anyway.

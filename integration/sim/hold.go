@@ -36,7 +36,8 @@ type hold struct {
 	got       time.Duration // when the call returned
 	firstTTL  time.Duration // ExtendFor may change the TTL
 	fence     uint64
-	missed    int64 // how much time the machine's clocks had missed by then
+	follows   string // the token of its predecessor; empty if it is no follower
+	missed    int64  // how much time the machine's clocks had missed by then
 
 	// Guarded by the checker's mutex.
 	deadline     time.Duration // the latest that the handle has shown, by its machine's clock
@@ -45,6 +46,7 @@ type hold struct {
 	lands        time.Duration // when its interrupted write lands, by the same clock; 0: it has none
 	freeAt       time.Duration // the latest end of its minimum hold or lock delay; 0: it has neither
 	longestDelay time.Duration // of the lock delays that its functions may have caused
+	reserved     uint64        // the highest fence that ReserveFence has confirmed
 	ended        bool          // its caller is done with it, or its process is gone
 	// handsOff means that Handoff is under way, and keeps the keys even after it has ended the
 	// handle.
@@ -73,6 +75,9 @@ func (h *hold) corrected() bool { return h.c.machine.missed.Load().Load() > h.mi
 func (h *hold) valid(now time.Time) bool {
 	return !h.ended && !h.clouded() && h.ValidUntil().After(now)
 }
+
+// highestFence returns the fence that later owners must exceed. The checker's mutex must be held.
+func (h *hold) highestFence() uint64 { return max(h.fence, h.reserved) }
 
 // leaseLeft returns how much of a lease may be left, at most. Extend begins it anew.
 func (h *hold) leaseLeft() time.Duration {

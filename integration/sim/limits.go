@@ -57,7 +57,7 @@ func (x *nemesis) blocked(n *node, key, token string) bool {
 	// The lock ends earlier, by the drift allowance.
 	holding, until := 0, n.votes.said(token).until-x.w.plan.TTL/100
 	for _, other := range x.w.nodes {
-		if other != n && slices.Contains(other.Tokens(key), token) && other.votes.said(token).until > max(until, x.w.now()) {
+		if other != n && other.has(key, token) && other.votes.said(token).until > max(until, x.w.now()) {
 			holding++
 		}
 	}
@@ -68,7 +68,7 @@ func (x *nemesis) blocked(n *node, key, token string) bool {
 func (x *nemesis) evict(n *node) bool {
 	for _, resource := range shared {
 		key := keyOf(resource)
-		owners := n.Tokens(key)
+		owners := n.dependents(n.Tokens(key)...)
 		if len(owners) == 0 || slices.ContainsFunc(owners, func(token string) bool {
 			return !x.blocked(n, key, token) || x.w.plan.gentle() && x.bare(token)
 		}) {
@@ -100,7 +100,7 @@ func (x *nemesis) wrong(do func(*node)) bool {
 
 func (x *nemesis) mayLose(n *node) bool {
 	for _, e := range n.tokens() {
-		if !x.blocked(n, e.key, e.token) {
+		if slices.ContainsFunc(n.dependents(e.token), func(token string) bool { return !x.blocked(n, e.key, token) }) {
 			return false
 		}
 	}

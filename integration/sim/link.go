@@ -28,6 +28,8 @@ type link struct {
 	echo  atomic.Int64            // every packet arrives again so much later
 	asked atomic.Int64            // packets under way whose reply has not come back
 	old   atomic.Pointer[process] // new connections lead to this old master, while it goes on
+	// toPasses is the accident of every packet that passes keys to a follower.
+	toPasses atomic.Pointer[func(*fate)]
 	// astray is the link that new connections take instead: the name leads to the wrong server.
 	astray atomic.Pointer[link]
 
@@ -48,6 +50,7 @@ func (l *link) mend() {
 	l.lag.Store(0)
 	l.worse.Store(0)
 	l.echo.Store(0)
+	l.toPasses.Store(nil)
 }
 
 // fate says what happens to one packet.

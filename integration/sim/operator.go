@@ -30,8 +30,8 @@ var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
 	x.logf("%s of %.6s is deleted", key, h.Token())
 	for _, n := range x.w.nodes {
 		n.votes.change(h.Token(), func(v *votes) { v.deleted = x.w.now() })
-		if owners := n.Tokens(key); slices.Contains(owners, h.Token()) {
-			x.w.check.tamper(shaken, owners...)
+		if n.has(key, h.Token()) {
+			x.w.check.tamper(shaken, n.dependents(n.Tokens(key)...)...)
 			n.delete(key)
 		}
 	}
@@ -56,6 +56,9 @@ func (k *checker) tamper(how tampering, tokens ...string) {
 	defer k.mu.Unlock()
 	for _, t := range tokens {
 		k.tampered[t] = max(k.tampered[t], how)
+		if follower := k.w.succession.follower(t); follower != "" { // it ends with that token's loss
+			k.tampered[follower] = max(k.tampered[follower], marked)
+		}
 	}
 }
 

@@ -89,13 +89,13 @@ func (w *waiting) lateAt() time.Duration {
 	return ends - min((ends-w.began)/4, longestLate)
 }
 
-// stillWanted checks that a call has got no lock that the nodes granted only after its ctx had
-// ended. Its acquire was then sent too late, or the call has outlived its ctx, as it may only in a
-// process that stands still. k.mu must be held.
+// stillWanted checks that a call has got no lock that the nodes granted, or whose gate opened, only
+// after its ctx had ended. Its acquire was then sent too late, or the call has outlived its ctx, as
+// it may only in a process that stands still. k.mu must be held.
 func (k *checker) stillWanted(w *waiting, h *hold) {
 	ended := k.w.now() - w.hungUp.ago()
-	if granted := k.firstGrant(h); granted > ended && k.since(h) < ended {
-		k.violate(ruleHungUp, "%v: its ctx ended at %v, and the first grant was at %v", w, ended, granted)
+	if won := k.wonAt(h); won > ended && k.since(h) < ended {
+		k.violate(ruleHungUp, "%v: its ctx ended at %v, and it cannot have won before %v", w, ended, won)
 	}
 }
 

@@ -145,7 +145,7 @@ func (k *checker) covered(h *hold) {
 }
 
 // keepsOut returns for how long a key keeps the token's rivals out. A revocation mark does that,
-// too.
+// too, and so does the token of a follower's predecessor.
 func (n *node) keepsOut(key, token string) (left time.Duration) {
 	m, key := n.master(), n.slot.Tag+key
 	m.Do(func() {
@@ -156,7 +156,7 @@ func (n *node) keepsOut(key, token string) (left time.Duration) {
 			return
 		case v.S == protocol.SharedValue:
 			ends = min(ends, m.ReadsUntil(key, token))
-		case v.S != token && !isMark(v.S):
+		case !n.w.succession.standsFor(v.S, token) && !isMark(v.S):
 			return
 		}
 		left = time.UnixMilli(ends + 1).Sub(m.Now())

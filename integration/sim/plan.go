@@ -42,6 +42,7 @@ type plan struct {
 	Work       time.Duration // how long a node works on each request
 	Reads      bool          // some calls only read
 	Fair       bool          // all calls are fair
+	Hot        bool          // bursts of plain calls come for one resource, and follow each other
 	Polling    int           // so many clients have WithPolling
 	HandsOver  bool          // some locks are handed over to other clients
 	BestEffort bool          // the clients have no restart guard
@@ -91,10 +92,18 @@ func newPlan(seed uint64) plan {
 	default:
 		p.Tick = pick(r, []time.Duration{coarse.WindowsTick, coarse.WindowsTick, between(r, 500*time.Microsecond, coarse.WindowsTick)})
 	}
+	// So have the schedules with followers.
+	switch r := rand.New(rand.NewPCG(seed, actorHot<<32)); {
+	case p.Scenario != nil || p.Class == busy:
+	case seed < clusterSeeds && seed%51 == 23:
+		return followerScenarios[seed/51%uint64(len(followerScenarios))].plan(seed, r)
+	default:
+		p.Hot = r.IntN(3) == 0
+	}
 	return p
 }
 
-// drawPlan draws all of a plan but the tick.
+// drawPlan draws all of a plan but the tick and the followers.
 func drawPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, actorPlan<<32))
 	if seed >= clusterSeeds {

@@ -17,6 +17,7 @@ func (s *Stats) Report(took time.Duration, found []Violation) string {
 		line("  "+string(c), s.Classes[c])
 	}
 	line("acquisitions", s.Acquired)
+	line("  as followers", s.Followers)
 	line("calls that failed", s.Failed)
 	line("locks lost", s.Lost)
 	line("writes that landed late", s.LateWrites)

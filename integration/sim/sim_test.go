@@ -103,6 +103,9 @@ func TestSimulation(t *testing.T) {
 	require.Empty(t, found)
 	require.Positive(t, stats.Schedules, "no seed in the range has that class")
 	require.Positive(t, stats.Acquired, "without a lock, nothing was checked")
+	if stats.Schedules >= 100 && os.Getenv(envClass) == "" {
+		require.Greater(t, stats.Followers, stats.Acquired/100, "followers are too rare to be checked")
+	}
 	fmt.Println("RESULT:", stats.Result())
 }
 

@@ -12,16 +12,17 @@ import (
 // world is one schedule: nodes, machines with clients, the network between them, and what goes
 // wrong.
 type world struct {
-	plan    plan
-	epoch   time.Time
-	nodes   []*node
-	hosts   []*host
-	cluster *cluster // nil if each node has a host of its own
-	clients []*client
-	pools   []*pool // all that ever were; guarded by the checker's mutex
-	check   *checker
-	stats   *Stats
-	trace   *trace
+	plan       plan
+	epoch      time.Time
+	nodes      []*node
+	hosts      []*host
+	cluster    *cluster // nil if each node has a host of its own
+	clients    []*client
+	pools      []*pool // all that ever were; guarded by the checker's mutex
+	check      *checker
+	succession *succession
+	stats      *Stats
+	trace      *trace
 
 	ctx     context.Context // ends with the schedule's time
 	stop    context.CancelFunc
@@ -55,11 +56,13 @@ const (
 	actorSpelling
 	actorEnding
 	actorTicks
+	actorHot
+	actorThrong
 )
 
 // run plays a schedule. It has to be called in a bubble of testing/synctest.
 func run(p plan, stats *Stats, tr *trace) []Violation {
-	w := &world{plan: p, epoch: time.Now(), stats: stats, trace: tr}
+	w := &world{plan: p, epoch: time.Now(), succession: newSuccession(), stats: stats, trace: tr}
 	w.ctx, w.stop = context.WithTimeout(context.Background(), p.Time)
 	defer w.stop()
 	w.check = newChecker(w)
@@ -128,6 +131,9 @@ func (w *world) improvise() {
 	for _, c := range w.clients {
 		for i := range w.plan.Workers {
 			w.callers.Go(func() { c.work(c.index*w.plan.Workers + i) })
+		}
+		if w.plan.Hot {
+			w.callers.Go(c.throng)
 		}
 		switch w.plan.Class {
 		case busy:
