@@ -59,12 +59,24 @@
 // its minimum hold or its lock delay (freed.go). When Shutdown returns nil, no function may still
 // run, even if its lock is lost.
 //
+// # Followers
+//
+// In a third of the random schedules, each client also gets bursts of plain calls with short work
+// (hot.go), so that its pool makes followers. Some of that work calls ReserveFence or Handoff, or
+// causes a lock delay. Scenarios lose, delay, refuse and replay the passes, restart nodes and stop
+// the process at the gate, and revoke the lock before it.
+//
+// The checks learn from the requests who follows whom (followers.go). A follower is an owner like
+// any other, but a key with its predecessor's token covers it, too. While it is an owner, its pool
+// may send no release that frees such a key. Where every request is answered, it must end as soon
+// as its predecessor's Unlock reports a loss. The report counts the locks that were followers.
+//
 // # Order
 //
 // In the class calm, fair calls keep their order even when they are late, that is, in the last
 // quarter of their time (order.go). Among one pool's calls for a single write lock, a call that is
 // not late is passed neither by a later call nor by a late one. In every class, a call gets no lock
-// that the nodes granted only after its ctx had ended.
+// that the nodes granted, or whose gate opened, only after its ctx had ended.
 //
 // # Refusals and recovery
 //
@@ -87,6 +99,8 @@
 // operator deleted. They also allow keys that were left by replayed requests, releases that a wrong
 // name led elsewhere, failovers, old snapshots, killed processes or a Close that reported them. The
 // bounds on waits begin later if a new cluster's first slot fails before a second one votes.
+//
+// A follower may be lost if an operator has revoked or deleted an earlier lock of its run.
 //
 // A write is not protected under a read lock, a permit or WithGrace(0), past a lease, after a
 // handoff, or after any loss but the end of WithMaxHold. Where renewals may fail, or the pool is

@@ -10,16 +10,19 @@ import (
 // A pool makes followers only while several of its plain calls wait for one resource, and their
 // work is short. The workers' calls are too few and too varied for that.
 
-// throng lets bursts of calls come for a hot resource until the schedule ends.
+// accounts are resources that only bursts want. No worker holds them for long, so runs get longer.
+var accounts = []string{"h0", "h1", "h2"}
+
+// throng lets bursts of calls come until the schedule ends.
 func (c *client) throng() {
 	r := c.w.rng(actorThrong, c.index)
 	for sleep(c.w.ctx, between(r, 0, c.w.plan.Time/8)) && !c.gone() {
-		c.burst(r, 3+r.IntN(8))
+		c.burst(r, pick(r, [][]string{shared, accounts, accounts, accounts}), 4+r.IntN(12))
 	}
 }
 
-// burst makes so many calls at once for the hot resource, and waits for them.
-func (c *client) burst(r *rand.Rand, calls int) {
+// burst makes so many calls at once for the first of the resources, and waits for them.
+func (c *client) burst(r *rand.Rand, resources []string, calls int) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for range calls {
@@ -33,23 +36,27 @@ func (c *client) burst(r *rand.Rand, calls int) {
 			if r.IntN(16) == 0 { // the caller hangs up, perhaps at the gate
 				defer time.AfterFunc(between(r, 0, time.Duration(4*calls)*p.Delay), cancel).Stop()
 			}
-			_ = c.with(ctx, p.drawPayment(r), func(h *hold) { c.pay(r, h) })
+			_ = c.with(ctx, p.drawPayment(r, resources), func(h *hold) { c.pay(r, h) })
 		})
 	}
 }
 
-// drawPayment returns a call for the hot resource, alone or with others. Few have options.
-func (p plan) drawPayment(r *rand.Rand) call {
-	k := plainCall(r)
-	if r.IntN(12) == 0 {
+// drawPayment returns a call of a burst. Few have options, or do not want the first resource.
+func (p plan) drawPayment(r *rand.Rand, resources []string) call {
+	k := plainCall(r, resources)
+	switch r.IntN(24) {
+	case 0:
 		k.terms = p.drawTerms(r)
+	case 1: // it is in the way of followers that want both
+		k.names = resources[1:2]
 	}
 	return k
 }
 
-// plainCall returns a call for the hot resource that may follow another, and be followed.
-func plainCall(r *rand.Rand) call {
-	names := pick(r, [][]string{shared[:1], shared[:1], shared[:1], shared[:2], {shared[0], shared[2]}, shared[:3]})
+// plainCall returns a call that may follow another, and be followed. It wants the first of three
+// resources, alone or with others.
+func plainCall(r *rand.Rand, of []string) call {
+	names := pick(r, [][]string{of[:1], of[:1], of[:1], of[:2], {of[0], of[2]}, of[:3]})
 	return call{method: pick(r, []method{byLock, byDo}), names: names, works: r.IntN(2) == 0}
 }
 
@@ -64,7 +71,7 @@ func (c *client) pay(r *rand.Rand, h *hold) {
 		c.reserve(r, h)
 	case n == 2 && c.w.plan.HandsOver && !h.root.runsOnce():
 		c.passOn(r, h)
-	case n == 3 || n == 4:
+	case n == 3:
 		c.useFully(r, h)
 	}
 }

@@ -66,7 +66,7 @@ func (x *nemesis) blocked(n *node, key, token string) bool {
 
 // evict deletes one key, as an eviction or an operator does.
 func (x *nemesis) evict(n *node) bool {
-	for _, resource := range shared {
+	for _, resource := range slices.Concat(shared, accounts) {
 		key := keyOf(resource)
 		owners := n.dependents(n.Tokens(key)...)
 		if len(owners) == 0 || slices.ContainsFunc(owners, func(token string) bool {

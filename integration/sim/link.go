@@ -65,6 +65,8 @@ type fate struct {
 	again   time.Duration // a copy arrives this much later; 0: none
 }
 
+const noPermission = "NOPERM No permissions to access a key"
+
 func (l *link) fate() (f fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +110,7 @@ func (l *link) fate() (f fate) {
 		}
 		s.fault("request replayed")
 	case 6:
-		f.refusal = pick(r, []string{"NOSCRIPT No matching script. Please use EVAL.", "NOPERM No permissions to access a key"})
+		f.refusal = pick(r, []string{"NOSCRIPT No matching script. Please use EVAL.", noPermission})
 		s.fault("call refused")
 	}
 	return f

@@ -5,7 +5,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // In these scenarios the calls of one pool follow each other. They play in place of some random
@@ -17,6 +21,8 @@ var followerScenarios = []*scenario{
 	}, hotResource},
 	{"long-run", calm, shortLived, longRun},
 	{"dismissed-follower", calm, withinReach, dismissedFollower},
+	{"other-key-taken", isolation, func(p *plan, r *rand.Rand) { threeOrFive(p, r); nearby(p, r) }, otherKeyTaken},
+	{"late-pass", isolation, withinReach, latePass},
 	{"troubled-pass", isolation, withinReach, troubledPass},
 	{"ends-before-pass", isolation, withinReach, endsBeforePass},
 	{"lost-predecessor", operator, withinReach, lostPredecessor},
@@ -66,7 +72,7 @@ func (s *stage) lineUp(turns ...turn) {
 
 // brief returns a turn that works until its follower has its grants, and then does something.
 func (s *stage) brief(then func(*hold)) turn {
-	return turn{plainCall(s.r), func(h *hold) {
+	return turn{plainCall(s.r, shared), func(h *hold) {
 		h.c.stay(h, 5*s.plan.Delay)
 		if then != nil {
 			then(h)
@@ -77,7 +83,7 @@ func (s *stage) brief(then func(*hold)) turn {
 // lasting returns a turn that works for up to d.
 func (s *stage) lasting(d time.Duration) turn {
 	d = between(s.r, d/8, d)
-	return turn{plainCall(s.r), func(h *hold) { h.c.stay(h, d) }}
+	return turn{plainCall(s.r, shared), func(h *hold) { h.c.stay(h, d) }}
 }
 
 // hotResource lets three pools make payments on one resource.
@@ -88,7 +94,7 @@ func hotResource(s *stage) {
 		r := fork(s.r)
 		pools.Go(func() {
 			for range 3 {
-				c.burst(r, 8)
+				c.burst(r, shared, 8)
 			}
 		})
 	}
@@ -104,7 +110,7 @@ func longRun(s *stage) {
 	short := s.brief(func(h *hold) { s.holder.extend(h, 0, time.Second) })
 	short.call = exclusive()
 	short.ttl = s.plan.TTL / 2
-	s.lineUp(append(turns, short, turns[0], turns[0])...)
+	s.lineUp(append(turns, short, turns[0])...)
 }
 
 // dismissedFollower lets locks of a run do each of the things that a follower must not overlap.
@@ -132,6 +138,44 @@ func (s *stage) interrupted(first func(*hold)) turn {
 	return t
 }
 
+// otherKeyTaken lets a follower want a second resource. First another pool holds that, and then one
+// node has a revocation mark for it. That node denies the follower, but gets the pass.
+func otherKeyTaken(s *stage) {
+	one, both := s.brief(nil), s.brief(nil)
+	one.names, both.names = shared[:1], shared[:2]
+	var run sync.WaitGroup
+	s.hold(s.rival, call{method: byLock, names: shared[1:2]}, func(*hold) {
+		run.Go(func() { s.lineUp(one, one, both) })
+		sleep(s.ctx, 2*time.Second)
+	})
+	run.Wait()
+
+	n := pick(s.r, s.nodes)
+	n.Do(func() {
+		n.Keys[keyOf(shared[1])] = peer.Value{S: protocol.RevokedPrefix, Expires: n.Now().Add(2 * time.Second)}
+	})
+	s.lineUp(one, both)
+}
+
+// latePass holds a pass up on its way to one node, which refuses its repetitions. It arrives just
+// after the follower's release.
+func latePass(s *stage) {
+	late := between(s.r, 3500*time.Millisecond, 4*time.Second)
+	var isRepeated atomic.Bool
+	accident := func(f *fate) {
+		if isRepeated.Swap(true) {
+			f.refusal = noPermission
+		} else {
+			f.there = late
+		}
+	}
+	first := s.brief(func(*hold) {
+		s.holder.links[0].toPasses.Store(&accident)
+		s.check.troubled(s.nodes[0], late)
+	})
+	s.lineUp(first, turn{plainCall(s.r, shared), func(h *hold) { h.c.stay(h, late-20*time.Millisecond) }})
+}
+
 // troublePasses lets the same accident happen to every pass of the holder's pool for a while, on
 // some of its links or on all.
 func (s *stage) troublePasses(d time.Duration) {
@@ -143,7 +187,7 @@ func (s *stage) troublePasses(d time.Duration) {
 		func(f *fate) { f.there = late },
 		func(f *fate) { f.there = late },
 		func(f *fate) { f.again = late },
-		func(f *fate) { f.refusal = "NOPERM No permissions to access a key" },
+		func(f *fate) { f.refusal = noPermission },
 	})
 	for _, i := range s.r.Perm(s.plan.Nodes)[:pick(s.r, []int{1, s.plan.Need, s.plan.Nodes})] {
 		l := s.holder.links[i]
@@ -205,7 +249,7 @@ func faultAtGate(s *stage) {
 func restartAtGate(s *stage) {
 	nodes, k := s.nemesis.shuffled()[:pick(s.r, []int{1, s.plan.Need})], pick(s.r, []keeps{nothing, everything, keysGone})
 	wait := between(s.r, 0, pick(s.r, []time.Duration{0, 6 * s.plan.Delay}))
-	restarts := turn{plainCall(s.r), func(h *hold) {
+	restarts := turn{plainCall(s.r, shared), func(h *hold) {
 		sleep(s.ctx, wait)
 		for _, n := range nodes {
 			n.crash()
@@ -222,7 +266,7 @@ func restartAtGate(s *stage) {
 func frozenAtGate(s *stage) {
 	d, wait := between(s.r, s.plan.TTL/2, 2*s.plan.TTL), between(s.r, 0, 8*s.plan.Delay)
 	stop := pick(s.r, []func(time.Duration){s.holder.machine.freeze, s.holder.machine.suspend})
-	first := turn{plainCall(s.r), func(h *hold) {
+	first := turn{plainCall(s.r, shared), func(h *hold) {
 		s.during(wait, func() {
 			s.check.mu.Lock()
 			s.holder.trouble = s.now() + d

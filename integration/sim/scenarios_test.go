@@ -17,7 +17,7 @@ var variants = map[class]int{
 	"replayed-nonce": 12, "abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
 	"forgotten-option": 8, "write-at-hang-up": 12, "write-times-out": 8, "write-at-close": 8, "write-at-max-hold": 8, "write-in-outage": 12,
 	"close-under-lock": 8, "short-failures": 4, "late-calls": 4,
-	"troubled-pass": 16, "ends-before-pass": 16, "lost-predecessor": 8, "fault-at-gate": 6, "restart-at-gate": 6, "frozen-at-gate": 4,
+	"late-pass": 4, "troubled-pass": 16, "ends-before-pass": 16, "lost-predecessor": 8, "fault-at-gate": 6, "restart-at-gate": 6, "frozen-at-gate": 4,
 }
 
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
