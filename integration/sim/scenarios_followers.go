@@ -86,6 +86,10 @@ func (s *stage) lasting(d time.Duration) turn {
 	return turn{plainCall(s.r, shared), func(h *hold) { h.c.stay(h, d) }}
 }
 
+// awaitLeftovers waits until the checker would have seen a key that stays behind. At the end of the
+// schedule, the node with that key may be dead.
+func (s *stage) awaitLeftovers() { sleep(s.ctx, 8*time.Second) }
+
 // hotResource lets three pools make payments on one resource.
 func hotResource(s *stage) {
 	var pools sync.WaitGroup
@@ -144,17 +148,23 @@ func otherKeyTaken(s *stage) {
 	one, both := s.brief(nil), s.brief(nil)
 	one.names, both.names = shared[:1], shared[:2]
 	var run sync.WaitGroup
-	s.hold(s.rival, call{method: byLock, names: shared[1:2]}, func(*hold) {
+	var mark string
+	s.hold(s.rival, call{method: byLock, names: shared[1:2]}, func(h *hold) {
+		mark = protocol.RevokedPrefix + h.Token()
 		run.Go(func() { s.lineUp(one, one, both) })
 		sleep(s.ctx, 2*time.Second)
 	})
 	run.Wait()
+	if mark == "" { // after a violation
+		return
+	}
 
 	n := pick(s.r, s.nodes)
 	n.Do(func() {
-		n.Keys[keyOf(shared[1])] = peer.Value{S: protocol.RevokedPrefix, Expires: n.Now().Add(2 * time.Second)}
+		n.Keys[keyOf(shared[1])] = peer.Value{S: mark, Expires: n.Now().Add(2 * time.Second)}
 	})
 	s.lineUp(one, both)
+	s.awaitLeftovers()
 }
 
 // latePass holds a pass up on its way to one node, which refuses its repetitions. It arrives just
@@ -174,6 +184,7 @@ func latePass(s *stage) {
 		s.check.troubled(s.nodes[0], late)
 	})
 	s.lineUp(first, turn{plainCall(s.r, shared), func(h *hold) { h.c.stay(h, late-20*time.Millisecond) }})
+	s.awaitLeftovers()
 }
 
 // troublePasses lets the same accident happen to every pass of the holder's pool for a while, on
@@ -206,7 +217,7 @@ func troubledPass(s *stage) {
 	} else {
 		s.lineUp(first, s.brief(nil), s.lasting(4*time.Second))
 	}
-	s.pass(10*time.Second, 11*time.Second) // a leftover would show by now
+	s.awaitLeftovers()
 }
 
 // endsBeforePass ends a follower in ways that must keep its keys, which may still have its
@@ -223,7 +234,7 @@ func endsBeforePass(s *stage) {
 		s.interrupted(func(*hold) { s.holder.redeploy(0) }),
 		s.brief(func(h *hold) { s.holder.handOff(h, time.Second) }),
 	}))
-	s.pass(10*time.Second, 11*time.Second)
+	s.awaitLeftovers()
 }
 
 // lostPredecessor revokes a lock or deletes its key, before or after its follower has its grants.
