@@ -17,6 +17,14 @@ type source interface {
 	// size returns how many connections the pool has, and how many of them are idle.
 	size() (open, idle int)
 	newLink(ctx context.Context, idleLimit time.Duration) (link, error)
+
+	// spare returns how many more connections the pool can lend without waiting. It returns 0 if
+	// that is unknown, or the pool is unfit for a transaction that is begun ahead.
+	spare() int
+	// pool is equal for the sources of one pool. It is comparable if spare is positive.
+	pool() any
+	// preparesEachQuery returns whether the driver may spend a round trip on a query's parameters.
+	preparesEachQuery() bool
 }
 
 // link is one transaction of database/sql or of pgx, with the connection that it runs on. Its user
@@ -25,6 +33,9 @@ type link interface {
 	// begin sends BEGIN. The end of ctx does not end the transaction. The error matches
 	// driver.ErrBadConn if the connection was dead, and the source may have a better one.
 	begin(ctx context.Context) error
+	// beginWithQuery is begin for a caller that sends the claim at once, through the result. BEGIN
+	// may be sent with the claim, whose error is then a beginError if BEGIN has failed.
+	beginWithQuery(ctx context.Context) (queryRow, error)
 	queryRow(ctx context.Context, query string, args ...any) Row
 	// mark comes between the claim and the caller's function.
 	mark(ctx context.Context) error
