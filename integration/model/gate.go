@@ -27,7 +27,7 @@ import (
 //
 // These need no step of their own:
 //   - An offer to a waiter. It denies FOLLOW, which is like a FOLLOW that is lost.
-//   - A handoff. It dismisses the holder's follower, and takes only keys with the holder's own token.
+//   - A handoff. It dismisses the holder's follower, and takes only keys with the holder's token.
 //   - Lost counters. A node gets them back before it votes again, see fence.go.
 
 // gateRules are the rules of the protocol that a model breaks, and the promises that it checks.

@@ -88,8 +88,8 @@ type checker struct {
 	// kepts says until when nodes may have tokens without a handle: handoffs, minimum holds and
 	// lock delays.
 	kepts map[string]time.Duration
-	// givenBack says, by token, when a caller was last done with a handle, and foundLost when the call
-	// of a lock with a follower has returned that the nodes had lost it.
+	// givenBack says, by token, when a caller was last done with a handle, and foundLost when the
+	// call of a lock with a follower has returned that the nodes had lost it.
 	givenBack, foundLost map[string]time.Duration
 	// loose means that nothing keeps fences in order any more: counters were lost, and the clocks
 	// differ.
