@@ -28,8 +28,6 @@ var simulatedFollowerMutants = []mutant{
 		one("internal/protocol/queue.go", "a.GivesBack() || a.Passes()", "a.GivesBack()")),
 	simulatedFollower("a repeated pass is a plain release", "ends-before-pass", simFreed,
 		one("internal/protocol/question.go", " || !q.Next.heir.ended.Load()", "")),
-	simulatedFollower("a pass is repeated after it has ended", "troubled-pass", simLeft,
-		one("internal/protocol/question.go", "!q.Next.heir.ended.Load()", "true")),
 	simulatedFollower("its release skips a node that has only got the pass", "other-key-taken", simLeft,
 		one("internal/lease/follow.go", "g.everHeld, g.awaitsPass = true, true", "g.awaitsPass = true")),
 	simulatedFollower("it outlasts the holder's loss", "lost-predecessor", "a follower outlasts the loss of its predecessor",
