@@ -19,7 +19,7 @@ var (
 		simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
 		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants,
 		simulatedBestEffortMutants, simulatedRosterMutants,
-		simulatedPermitMutants)
+		simulatedPermitMutants, simulatedFollowerMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }

@@ -52,3 +52,14 @@ func TestAFollowersReleaseGoesWhereverKeysWerePassed(t *testing.T) {
 	release, _ := r.Acquisition.Release()
 	require.Equal(t, "???", asked(release), "passed keys stay")
 }
+
+func TestKeysArePassedOnlyUntilTheFollowerHasEnded(t *testing.T) {
+	p := newPool()
+	h, r, _ := p.followed(t)
+	unlock(h)
+	pass, _ := h.Acquisition().Release()
+	require.True(t, pass.Repeated().Next.Passes())
+	r.Acquisition.End(errUnlocked)
+	r.Acquisition.Release()
+	require.Zero(t, pass.Repeated().Next, "keys are passed to a follower that has ended")
+}

@@ -310,6 +310,7 @@ func TestTheLineGoesOnWhenAFollowerGivesUp(t *testing.T) {
 func (c *chain) failReleases(holder *Lock, follower *link) *Lock {
 	c.ps.fail("release", "ERR not now")
 	require.ErrorIs(c.t, holder.Unlock(bg), ErrNotReleased)
+	time.Sleep(5 * followTrip) // the first repetition follows at once
 	c.ps.fail("release", "")
 	return follower.await(c.t)
 }

@@ -6,8 +6,6 @@ const (
 	simLeft      = "left behind"
 )
 
-func init() { all = append(all, simulatedFollowerMutants...) }
-
 // simulatedFollowerMutants show that the simulator's checks of followers can fail.
 var simulatedFollowerMutants = []mutant{
 	simulatedFollower("it does not wait for the gate", "dismissed-follower", "two owners",
