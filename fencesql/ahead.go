@@ -25,11 +25,12 @@ import (
 
 const (
 	// adoptionTime is how long a follower may take from its gate to its Tx. It may never call Tx,
-	// and other processes wait for its rows meanwhile.
+	// and other processes wait for its rows meanwhile. The follower waits as long for a late BEGIN.
 	adoptionTime = 20 * time.Millisecond
 	// cancelDelay is how long a discarded transaction may wait for an answer. Drivers close the
-	// connection of a statement that is cancelled.
-	cancelDelay = 50 * time.Millisecond
+	// connection of a statement that is cancelled, and the claim waits for the holder's COMMIT. So
+	// with a short delay, a slow database would also get a login for each transaction.
+	cancelDelay = time.Second
 )
 
 // ahead is a transaction that is begun for a follower. Whoever removes it from claims must adopt or
@@ -44,6 +45,7 @@ type ahead struct {
 	cancel    func()        // interrupts prepare
 
 	due       chan struct{} // closed when the holder's function has returned
+	begun     chan struct{} // closed when BEGIN is answered, or has failed
 	removed   chan struct{} // closed when it leaves claims
 	discarded chan struct{}
 	prepared  chan struct{} // closed when prepare has returned
@@ -66,11 +68,12 @@ var claims = struct {
 func (s *Store) beginAhead(ctx context.Context, from source, held *claim) (sendClaim func()) {
 	turn := turnOf(ctx)
 	if turn == nil || turn.Next == nil || !held.readsCommitted || isClosed(turn.Next.Gate.Done()) ||
-		redlock.FromContext(turn.Next.Ctx) != nil || from.spare() < 2 {
+		redlock.FromContext(turn.Next.Ctx) != nil || s.stalledBegins.Load() > 0 || from.spare() < 2 {
 		return func() {}
 	}
 	a := &ahead{store: s, from: from, next: turn.Next, idleLimit: s.idleLimit,
-		due: make(chan struct{}), removed: make(chan struct{}), discarded: make(chan struct{}), prepared: make(chan struct{})}
+		due: make(chan struct{}), begun: make(chan struct{}),
+		removed: make(chan struct{}), discarded: make(chan struct{}), prepared: make(chan struct{})}
 	if s.idleLimit == lockTTL {
 		a.idleLimit = min(a.next.TTL, longestIdle)
 	}
@@ -124,6 +127,8 @@ func (a *ahead) removeLocked() bool {
 func (a *ahead) prepare(ctx context.Context) {
 	defer close(a.prepared)
 	defer func() { _ = recover() }()
+	noteBegun := sync.OnceFunc(func() { close(a.begun) })
+	defer noteBegun()
 	fences := make(chan uint64, 1)
 	go func() { fences <- a.next.Gate.AwaitFence() }() // ends with the follower's acquire
 
@@ -142,6 +147,7 @@ func (a *ahead) prepare(ctx context.Context) {
 	if l.begin(ctx) != nil || a.from.spare() < 1 {
 		return
 	}
+	noteBegun()
 
 	// 2. Wait for the fencing token, and for the holder's function.
 	var fence uint64
@@ -199,6 +205,11 @@ func (a *ahead) discard() {
 	defer a.cancel()
 	close(a.discarded)
 	impatience := time.AfterFunc(cancelDelay, a.cancel)
+	if !isClosed(a.begun) {
+		a.store.stalledBegins.Add(1)
+		<-a.begun
+		a.store.stalledBegins.Add(-1)
+	}
 	<-a.prepared
 	impatience.Stop()
 	if a.tx != nil {
@@ -239,9 +250,7 @@ func (s *Store) announce(ctx context.Context, from source, c *claim) (own *ahead
 // it discards the transaction, and returns nil.
 func (a *ahead) adopt(ctx context.Context, c *claim) *transaction {
 	a.sendClaim() // the holder's Tx may have outlived its lock
-	select {
-	case <-a.prepared:
-	case <-ctx.Done():
+	if !a.awaitClaim(ctx) {
 		go a.discard()
 		return nil
 	}
@@ -253,6 +262,22 @@ func (a *ahead) adopt(ctx context.Context, c *claim) *transaction {
 	a.cancel()
 	c.readsCommitted = true
 	return a.tx
+}
+
+// awaitClaim returns whether prepare has returned. It waits for the claim as any Tx does, but hardly
+// for a connection: a login may hang, while the holder's connection is free by now.
+func (a *ahead) awaitClaim(ctx context.Context) bool {
+	select {
+	case <-a.begun:
+	case <-time.After(adoptionTime):
+		return false
+	}
+	select {
+	case <-a.prepared:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func isClosed(signal <-chan struct{}) bool {

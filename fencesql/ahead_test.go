@@ -280,3 +280,28 @@ func TestOnlyTheFollowersOwnTxGetsItsTransaction(t *testing.T) {
 	require.False(t, gets(turn, s, sqlSource{otherDB}), "another db")
 	require.False(t, gets(turn, s, nil), "a Claim")
 }
+
+func TestAFollowerHardlyWaitsForAConnection(t *testing.T) {
+	inRelay(t, "that hangs", func(t *testing.T, r *relay) {
+		r.fail = func(ctx context.Context, _ string) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		r.work()()
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.Nil(t, r.adopt(ctx))
+		require.Equal(t, adoptionTime, time.Since(began), "the follower waits for a connection")
+
+		synctest.Wait()
+		r.work()
+		require.Equal(t, "BEGIN", r.statements(), "hung logins pile up")
+		time.Sleep(cancelDelay)
+		synctest.Wait()
+		r.fail = nil
+		r.gate.fence <- 7
+		r.work()
+		require.NoError(t, r.adopt(t.Context()).commit())
+	})
+}

@@ -25,7 +25,8 @@ type Follower struct {
 	Gate      Gate
 }
 
-// Gate is where a follower waits for the holder's Unlock. It waits for 200 ms at most.
+// Gate is where a follower waits for the holder's Unlock. Once its acquire is decided, it waits
+// for 200 ms at most.
 type Gate interface {
 	// AwaitFence waits until the follower's acquire is decided, and returns its fencing token; 0 if
 	// the acquire has failed.
