@@ -27,10 +27,14 @@ const (
 	// adoptionTime is how long a follower may take from its gate to its Tx. It may never call Tx,
 	// and other processes wait for its rows meanwhile. The follower waits as long for a late BEGIN.
 	adoptionTime = 20 * time.Millisecond
-	// cancelDelay is how long a discarded transaction may wait for an answer. Drivers close the
-	// connection of a statement that is cancelled, and the claim waits for the holder's COMMIT. So
-	// with a short delay, a slow database would also get a login for each transaction.
-	cancelDelay = time.Second
+	// cancelDelay is how long a discarded transaction may wait for an answer, while its claim may
+	// keep rows from others. Drivers close the connection of a statement that is cancelled.
+	cancelDelay = 50 * time.Millisecond
+	// loginTime is how much longer it may wait for its connection, which the pool can then keep.
+	loginTime = time.Second
+	// stallPause follows a cancellation. Without it, a database with slow commits would also get a
+	// login for each transaction.
+	stallPause = 2 * time.Second
 )
 
 // ahead is a transaction that is begun for a follower. Whoever removes it from claims must adopt or
@@ -68,7 +72,7 @@ var claims = struct {
 func (s *Store) beginAhead(ctx context.Context, from source, held *claim) (sendClaim func()) {
 	turn := turnOf(ctx)
 	if turn == nil || turn.Next == nil || !held.readsCommitted || isClosed(turn.Next.Gate.Done()) ||
-		redlock.FromContext(turn.Next.Ctx) != nil || s.stalledBegins.Load() > 0 || from.spare() < 2 {
+		redlock.FromContext(turn.Next.Ctx) != nil || s.stalls.Load() > 0 || from.spare() < 2 {
 		return func() {}
 	}
 	a := &ahead{store: s, from: from, next: turn.Next, idleLimit: s.idleLimit,
@@ -204,17 +208,26 @@ func (a *ahead) discard() {
 	defer func() { _ = recover() }() // a hook's panic has no caller to go to
 	defer a.cancel()
 	close(a.discarded)
-	impatience := time.AfterFunc(cancelDelay, a.cancel)
-	if !isClosed(a.begun) {
-		a.store.stalledBegins.Add(1)
-		<-a.begun
-		a.store.stalledBegins.Add(-1)
+	select {
+	case <-a.prepared:
+	case <-time.After(cancelDelay):
+		a.interrupt()
 	}
-	<-a.prepared
-	impatience.Stop()
 	if a.tx != nil {
 		_ = a.tx.rollback()
 	}
+}
+
+// interrupt ends a prepare that is slow. The store begins nothing ahead until stallPause later.
+func (a *ahead) interrupt() {
+	a.store.stalls.Add(1)
+	select {
+	case <-a.begun:
+	case <-time.After(loginTime):
+	}
+	a.cancel()
+	<-a.prepared
+	time.AfterFunc(stallPause, func() { a.store.stalls.Add(-1) })
 }
 
 // announce records that the claim c is under way, until done is called. It returns the transaction

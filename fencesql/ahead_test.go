@@ -192,6 +192,12 @@ func TestOnlyASlowClaimIsCancelled(t *testing.T) {
 			time.Sleep(cancelDelay)
 			require.Equal(t, "BEGIN WITH ROLLBACK", r.statements(), "it keeps its rows")
 			require.Equal(t, takes > cancelDelay, *cancelled)
+
+			r.gate.done, r.gate.isDismissed = make(chan struct{}), false
+			r.gate.fence <- 7
+			r.work()
+			require.Equal(t, *cancelled, r.store.db.Stats().InUse == 0, "each slow commit costs a connection")
+			r.gate.dismiss()
 		})
 	}
 }
@@ -294,10 +300,11 @@ func TestAFollowerHardlyWaitsForAConnection(t *testing.T) {
 		require.Nil(t, r.adopt(ctx))
 		require.Equal(t, adoptionTime, time.Since(began), "the follower waits for a connection")
 
-		synctest.Wait()
+		time.Sleep(cancelDelay + loginTime - 1)
 		r.work()
 		require.Equal(t, "BEGIN", r.statements(), "hung logins pile up")
-		time.Sleep(cancelDelay)
+		require.Equal(t, 1, r.store.db.Stats().InUse, "a slow login is cancelled")
+		time.Sleep(1 + stallPause)
 		synctest.Wait()
 		r.fail = nil
 		r.gate.fence <- 7

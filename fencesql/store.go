@@ -50,10 +50,8 @@ type Store struct {
 	table   string // quoted
 	options
 
-	// stalledBegins counts the discarded transactions of followers that still wait for a connection.
-	// No further one is begun meanwhile.
-	stalledBegins atomic.Int32
-	lastBatcher   atomic.Pointer[pgxBatcher] // spares TxPgx the inspection of its db
+	stalls      atomic.Int32               // see ahead.interrupt
+	lastBatcher atomic.Pointer[pgxBatcher] // spares TxPgx the inspection of its db
 }
 
 // New returns a Store on db. It does not connect, and db stays yours to close. The table must exist
