@@ -397,7 +397,7 @@ var databaseMutants = []mutant{
 		check{fencesqltest, "TestForgottenPooledConnectionsFailNoTx/native-pool", "connections in a row have failed"}},
 	{"fencesql takes a savepoint of pgx for another transaction",
 		one("fencesql/pgdrivers.go", "if wire := pgxWireOf(tx); wire != nil", "if wire := pgxWireOf(tx); false"),
-		check{fencesqltest, "TestClaimPgxKnowsItsTransactionInASavepointOrAWrapper", "taken for another transaction's"}},
+		check{fencesqltest, "TestClaimPgxKnowsItsTransactionInASavepointOrAWrapper/native-pool", "taken for another transaction's"}},
 	{"fencesql takes the next TxPgx on a connection for the last",
 		one(txscope, "return other == s })\n\t}", "return other.tx == s.tx })\n\t}"),
 		check{"internal/txscope", "TestACtxThatOutlivesItsFunctionIsInNoTransaction", "the first function has returned"}},
