@@ -277,8 +277,8 @@ func (a *ahead) adopt(ctx context.Context, c *claim) *transaction {
 	return a.tx
 }
 
-// awaitClaim returns whether prepare has returned. It waits for the claim as any Tx does, but hardly
-// for a connection: a login may hang, while the holder's connection is free by now.
+// awaitClaim returns whether prepare has returned. It waits for the claim as any Tx does, but
+// hardly for a connection: a login may hang, while the holder's connection is free by now.
 func (a *ahead) awaitClaim(ctx context.Context) bool {
 	select {
 	case <-a.begun:

@@ -482,7 +482,7 @@ type accountBook struct {
 	followers int
 }
 
-// work is one owner's. Now and then it renews its lock, reserves a fencing token, or is interrupted.
+// work is one owner's. It may renew its lock, reserve a fencing token, or be interrupted.
 func (b *accountBook) work(ctx context.Context) (err error) {
 	l := FromContext(ctx)
 	b.mu.Lock()
