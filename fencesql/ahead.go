@@ -208,6 +208,10 @@ func (a *ahead) discard() {
 	defer func() { _ = recover() }() // a hook's panic has no caller to go to
 	defer a.cancel()
 	close(a.discarded)
+	if !isClosed(a.begun) { // its login may hang, and so would the next
+		a.store.stalls.Add(1)
+		defer a.store.stalls.Add(-1)
+	}
 	select {
 	case <-a.prepared:
 	case <-time.After(cancelDelay):

@@ -300,9 +300,12 @@ func TestAFollowerHardlyWaitsForAConnection(t *testing.T) {
 		require.Nil(t, r.adopt(ctx))
 		require.Equal(t, adoptionTime, time.Since(began), "the follower waits for a connection")
 
-		time.Sleep(cancelDelay + loginTime - 1)
-		r.work()
-		require.Equal(t, "BEGIN", r.statements(), "hung logins pile up")
+		for _, pause := range []time.Duration{0, cancelDelay + loginTime - 1} {
+			time.Sleep(pause)
+			synctest.Wait()
+			r.work()
+			require.Equal(t, "BEGIN", r.statements(), "hung logins pile up")
+		}
 		require.Equal(t, 1, r.store.db.Stats().InUse, "a slow login is cancelled")
 		time.Sleep(1 + stallPause)
 		synctest.Wait()

@@ -50,7 +50,7 @@ type Store struct {
 	table   string // quoted
 	options
 
-	stalls      atomic.Int32               // see ahead.interrupt
+	stalls      atomic.Int32               // above 0 while nothing is begun ahead, see ahead.discard
 	lastBatcher atomic.Pointer[pgxBatcher] // spares TxPgx the inspection of its db
 }
 
