@@ -27,7 +27,7 @@ var simulatedFollowerMutants = []mutant{
 	simulatedFollower("a repeated pass is a plain release", "ends-before-pass", simFreed,
 		one("internal/protocol/question.go", " || !q.Next.heir.ended.Load()", "")),
 	simulatedFollower("its release skips a node that has only got the pass", "other-key-taken", simLeft,
-		one("internal/lease/follow.go", "g.everHeld, g.awaitsPass = true, true", "g.awaitsPass = true")),
+		one("internal/lease/follow.go", "g.follower.proof.grants[i].everHeld, g.unpassed[i] = true, true", "g.unpassed[i] = true")),
 	simulatedFollower("it outlasts the holder's loss", "lost-predecessor", "a follower outlasts the loss of its predecessor",
 		one("internal/lease/follow.go", "a.seenLoss == nil || f.seenLoss != nil", "true || f.seenLoss != nil")),
 }

@@ -76,7 +76,7 @@ var followMutants = []mutant{
 		one("internal/lease/follow.go", "if v.Passes && ", "if false && "),
 		check{locktest, "TestAFollowersUnlockShowsItsLoss/deleted", "ErrLost"}},
 	{"follow: passed keys get no release",
-		one("internal/lease/follow.go", "g.everHeld, g.awaitsPass = true, true", "g.awaitsPass = true"),
+		one("internal/lease/follow.go", "g.follower.proof.grants[i].everHeld, g.unpassed[i] = true, true", "g.unpassed[i] = true"),
 		check{"internal/lease", "TestAFollowersReleaseGoesWhereverKeysWerePassed", "passed keys stay"}},
 	{"follow: a release is final before the pass",
 		one("internal/node/undo.go", " && !u.list.heirs[token]", ""),

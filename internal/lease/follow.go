@@ -37,6 +37,10 @@ type Gate struct {
 	state atomic.Uint32 // a gateState
 	done  chan struct{} // closed by Open or dismiss
 
+	// unpassed has, by node, whether the keys may still hold the holder's token after the gate has
+	// opened. The follower's mutex guards it.
+	unpassed []bool
+
 	fence  uint64 // written once, before fenced is closed
 	fenced chan struct{}
 }
@@ -79,7 +83,8 @@ func (a *Acquisition) Admits(s *Settings) bool {
 // the follower's caller.
 func (a *Acquisition) Follow(ctx context.Context, spec *Spec, token string) (*Round, *Gate) {
 	next := newAcquisition(a.env, spec, token)
-	g := &Gate{follower: next, heir: protocol.Heir{Token: next.Token}, done: make(chan struct{}), fenced: make(chan struct{})}
+	g := &Gate{follower: next, heir: protocol.Heir{Token: next.Token}, done: make(chan struct{}), fenced: make(chan struct{}),
+		unpassed: make([]bool, a.env.N)}
 	g.call = txscope.Follower{Ctx: ctx, Resources: next.Resources(), Token: next.Token, TTL: spec.TTL, Gate: g}
 	g.pass = protocol.PassTo(&g.heir, a.Keys(), next.Keys())
 	next.bid.run = &succession{own: g}
@@ -161,7 +166,7 @@ func (a *Acquisition) passKeys(r *Round) (toOpen *Gate) {
 	g := run.next
 	if g != nil && r.kind == unlocking && g.state.CompareAndSwap(gateShut, gatePassed) {
 		toOpen = g
-		g.follower.expectKeys(r)
+		g.expectKeys(r)
 	}
 	if g.dismiss(); g.hasPassed() {
 		r.Next = g.pass
@@ -169,14 +174,14 @@ func (a *Acquisition) passKeys(r *Round) (toOpen *Gate) {
 	return toOpen
 }
 
-// expectKeys notes the nodes on which the holder's release r may give the keys to this follower.
-// The holder's mutex is held.
-func (a *Acquisition) expectKeys(r *Round) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for i := range a.proof.grants {
-		if g := &a.proof.grants[i]; r.Asks(i) {
-			g.everHeld, g.awaitsPass = true, true
+// expectKeys notes the nodes on which the holder's release r may give the keys to the follower. The
+// holder's mutex is held.
+func (g *Gate) expectKeys(r *Round) {
+	g.follower.mu.Lock()
+	defer g.follower.mu.Unlock()
+	for i := range g.unpassed {
+		if r.Asks(i) {
+			g.follower.proof.grants[i].everHeld, g.unpassed[i] = true, true
 		}
 	}
 }
@@ -193,7 +198,7 @@ func (a *Acquisition) tellFollower(v *Reply) (lost *Acquisition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if v.Passes && v.Kind == protocol.Granted {
-		f.proof.grants[v.Node].awaitsPass = false
+		g.unpassed[v.Node] = false
 	}
 	// The follower's grants may be as void as the holder's, as after a revocation.
 	if a.seenLoss == nil || f.seenLoss != nil || f.phase > held {
@@ -212,13 +217,13 @@ const reasonNotPassed = reason.Text("it has not yet released the previous owner'
 // discountUnpassed keeps a follower from taking the holder's token, on a node that has not
 // confirmed the holder's release, as evidence of a loss.
 func (r *Round) discountUnpassed(v *Reply) {
-	switch g := &r.Acquisition.proof.grants[v.Node]; {
-	case !g.awaitsPass || v.Revoked || r.Op.Acquires():
+	switch g := r.Acquisition.gates().own; {
+	case g == nil || !g.unpassed[v.Node] || v.Revoked || r.Op.Acquires():
 	case r.Op.Releases():
 		v.Absent = false
 	case v.Kind == protocol.Denied:
 		v.Answer = protocol.Failed(reasonNotPassed)
 	case v.Kind == protocol.Granted, v.Kind == protocol.Refilled:
-		g.awaitsPass = false
+		g.unpassed[v.Node] = false
 	}
 }

@@ -12,7 +12,6 @@ type grant struct {
 	keys        keyState
 	everHeld    bool          // the node held our keys at some time
 	inDoubt     bool          // a request that may create the keys got no answer, and may yet apply
-	awaitsPass  bool          // of a follower: the keys may still hold its predecessor's token
 	seat        protocol.Seat // of the server that has answered last
 	unanswered  int32         // requests in flight that may create the keys
 	confirmedAt clock.Instant // just before the last confirming or refilling request left, or zero

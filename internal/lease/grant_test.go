@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -48,4 +49,10 @@ func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
 	g.note(protocol.Granted, clock.At(50))
 	g.note(protocol.Granted, clock.At(20))
 	require.Equal(t, clock.At(50), g.confirmedAt)
+}
+
+// Both sizes fill a size class of the allocator, so one more byte costs each held lock dozens.
+func TestAHeldLockKeepsItsSize(t *testing.T) {
+	require.LessOrEqual(t, reflect.TypeFor[grant]().Size(), uintptr(32))
+	require.LessOrEqual(t, reflect.TypeFor[Acquisition]().Size(), uintptr(256))
 }
