@@ -201,7 +201,7 @@ func TestAFollowerRaisesUnequalFenceCounters(t *testing.T) {
 		require.NoError(t, <-unlocked)
 		carriers := 0
 		for _, x := range ps {
-			if counter(x, "a") >= follower.lock.Fence() {
+			if counter(x, "a") == follower.lock.Fence() {
 				carriers++
 			}
 		}
