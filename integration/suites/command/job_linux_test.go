@@ -20,6 +20,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// quietly begins a script whose foreground program gets KILL. The shell prints "Killed" if it sees
+// that before it gets KILL itself.
+const quietly = "exec 2>/dev/null; "
+
 // execAfter has a shell run a script, and then become redlock.
 func execAfter(script string) clitest.Setup {
 	return clitest.InShell(expandProbe(script) + "\n" + `exec "$0" "$@"`)
@@ -62,7 +66,7 @@ func TestAFullStderrDelaysNoSignal(t *testing.T) {
 
 func TestEveryProcessGroupOfTheJobEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k"+withShortTTL, "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"))
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k"+withShortTTL, quietly+"(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"))
 		all := ws.byRole(2)
 		deadline := freezeMajority(ns)
 		for _, w := range all {
@@ -118,7 +122,7 @@ func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
 
 func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		_, ws, r := launchProbed(t, 3, shellJob(verb+" k"+withShortTTL, "timeout 60 $P work; exit"))
+		_, ws, r := launchProbed(t, 3, shellJob(verb+" k"+withShortTTL, quietly+"timeout 60 $P work; exit"))
 		w := ws.next()
 		r.Signal(syscall.SIGSTOP)
 		requireEndedBy(t, time.Now().Add(validity), w)
@@ -174,7 +178,7 @@ func TestAProcessNameHidesNoProcess(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(self, odd))
-	r := clitest.Launch(t, ns, shellJob("run k", `timeout 60 "$ODD" `+asChild+" probe odd stubborn; exit"), withProbes(ws), clitest.Env("ODD="+odd))
+	r := clitest.Launch(t, ns, shellJob("run k", quietly+`timeout 60 "$ODD" `+asChild+" probe odd stubborn; exit"), withProbes(ws), clitest.Env("ODD="+odd))
 	w := ws.next()
 	r.Signal(syscall.SIGKILL)
 	requireEndedBy(t, time.Now().Add(15*time.Second), w)
