@@ -30,9 +30,10 @@ const (
 	// cancelDelay is how long a discarded transaction may wait for an answer, while its claim may
 	// keep rows from others. Drivers close the connection of a statement that is cancelled.
 	cancelDelay = 50 * time.Millisecond
-	// loginTime is how much longer it may wait for its connection, which the pool can then keep.
-	loginTime = time.Second
-	// stallPause follows a cancellation. Without it, a database with slow commits would also get a
+	// longCancelDelay is how much longer it may wait if it keeps no rows meanwhile: for its login,
+	// or for its only row. The pool then keeps the connection.
+	longCancelDelay = time.Second
+	// stallPause follows either delay. Without it, a database with slow commits would also get a
 	// login for each transaction.
 	stallPause = 2 * time.Second
 )
@@ -225,9 +226,13 @@ func (a *ahead) discard() {
 // interrupt ends a prepare that is slow. The store begins nothing ahead until stallPause later.
 func (a *ahead) interrupt() {
 	a.store.stalls.Add(1)
+	harmlessUntil := a.begun
+	if len(a.next.Resources) == 1 {
+		harmlessUntil = a.prepared
+	}
 	select {
-	case <-a.begun:
-	case <-time.After(loginTime):
+	case <-harmlessUntil:
+	case <-time.After(longCancelDelay):
 	}
 	a.cancel()
 	<-a.prepared

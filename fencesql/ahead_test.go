@@ -186,6 +186,7 @@ func TestAnUnwantedTransactionIsRolledBack(t *testing.T) {
 func TestOnlyASlowClaimIsCancelled(t *testing.T) {
 	for name, takes := range map[string]time.Duration{"quick": cancelDelay - 1, "slow": time.Hour} {
 		inRelay(t, name, func(t *testing.T, r *relay) {
+			r.turn.(*txscope.Turn).Next.Resources = []string{"a", "b"}
 			cancelled := r.delayClaim(takes)
 			r.work()()
 			r.gate.dismiss()
@@ -198,6 +199,20 @@ func TestOnlyASlowClaimIsCancelled(t *testing.T) {
 			r.work()
 			require.Equal(t, *cancelled, r.store.db.Stats().InUse == 0, "each slow commit costs a connection")
 			r.gate.dismiss()
+		})
+	}
+}
+
+func TestAClaimOfOneRowIsCancelledOnlyMuchLater(t *testing.T) {
+	const limit = cancelDelay + longCancelDelay
+	for name, takes := range map[string]time.Duration{"slow": limit - 1, "hung": time.Hour} {
+		inRelay(t, name, func(t *testing.T, r *relay) {
+			cancelled := r.delayClaim(takes)
+			r.work()()
+			r.gate.dismiss()
+			time.Sleep(limit)
+			require.Equal(t, "BEGIN WITH ROLLBACK", r.statements())
+			require.Equal(t, takes > limit, *cancelled, "a slow commit costs a connection")
 		})
 	}
 }
@@ -251,7 +266,7 @@ func TestAFollowerWaitsForItsClaimOnlyUntilItsCtxEnds(t *testing.T) {
 		began := time.Now()
 		require.Nil(t, r.adopt(ctx))
 		require.Equal(t, time.Second, time.Since(began))
-		time.Sleep(cancelDelay)
+		time.Sleep(cancelDelay + longCancelDelay)
 	})
 }
 
@@ -300,7 +315,7 @@ func TestAFollowerHardlyWaitsForAConnection(t *testing.T) {
 		require.Nil(t, r.adopt(ctx))
 		require.Equal(t, adoptionTime, time.Since(began), "the follower waits for a connection")
 
-		for _, pause := range []time.Duration{0, cancelDelay + loginTime - 1} {
+		for _, pause := range []time.Duration{0, cancelDelay + longCancelDelay - 1} {
 			time.Sleep(pause)
 			synctest.Wait()
 			r.work()

@@ -80,13 +80,13 @@ func TestAFollowerDoesNotWaitForALogin(t *testing.T) {
 }
 
 // Each COMMIT takes 100 ms, as with a slow disk or a far standby.
-func TestSlowCommitsCostFewConnections(t *testing.T) {
+func TestSlowCommitsCostNoConnections(t *testing.T) {
 	onEach(t, []backend{onPgx, onNative}, func(t *testing.T, s *site) {
 		var dials atomic.Int64
 		st := s.newStore(s.openDialing(func(context.Context) error { dials.Add(1); return nil }))
 		s.exec("CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1); RETURN NULL; END'")
 		s.exec("CREATE CONSTRAINT TRIGGER slow AFTER UPDATE ON wallet INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION slow()")
 		s.payInRun(12, st, add(1))
-		require.LessOrEqual(timing.Sensitive(t), dials.Load(), int64(6), "each cancellation dials twice")
+		require.LessOrEqual(timing.Sensitive(t), dials.Load(), int64(2), "at most one transaction is ahead, and one is being rolled back")
 	})
 }
