@@ -3,6 +3,7 @@ package lease
 import (
 	"testing"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -62,4 +63,25 @@ func TestKeysArePassedOnlyUntilTheFollowerHasEnded(t *testing.T) {
 	r.Acquisition.End(errUnlocked)
 	r.Acquisition.Release()
 	require.Zero(t, pass.Repeated().Next, "keys are passed to a follower that has ended")
+}
+
+// The renewal's caller has yet to end the lock, so Unlock still sends the release of a held one.
+func TestALossThatIsOnlySeenDismissesTheFollower(t *testing.T) {
+	p := newPool()
+	h, _, gate := p.followed(t)
+	p.play(h.Acquisition().Renewal(ToKeep), "xxx")
+	require.True(t, gate.IsDismissed(), "a lost lock can be passed on")
+}
+
+func TestAFollowerTakesNoLockAfterItsHoldersLossHasShown(t *testing.T) {
+	p := newPool()
+	h, r, _ := p.followed(t)
+	p.play(r, "+++")
+	unlock(h)
+	release, _ := h.Acquisition().Release()
+	for i := range 3 {
+		p.answer(release, Reply{Node: i, Answer: protocol.Answer{Kind: protocol.Granted, Absent: true}})
+	}
+	failure, _ := r.Take(true)
+	require.NotNil(t, failure, "the follower takes a lost lock")
 }
