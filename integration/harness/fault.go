@@ -98,6 +98,9 @@ func (w *World) inject(ctx context.Context, s Step) error {
 // Begin causes a fault and records it. heal ends it, and returns once its nodes are whole. A fault
 // that cannot be caused is undone at once, and not recorded: it excuses nothing. All errors are
 // also noted for the check "felt".
+//
+// A fault that is aborted halfway has failed the test, and may have left servers dead. So it is
+// recorded, and never counts as healed.
 func (w *World) Begin(s Step) (heal func() error, err error) {
 	if len(s.Nodes)+len(s.Pairs)+len(s.Processes) == 0 {
 		for i := range w.Nodes {
@@ -109,17 +112,25 @@ func (w *World) Begin(s Step) (heal func() error, err error) {
 	}
 	began := w.History.Now() // none of its effects may seem to come first
 	undo, err := s.Inject(w, s)
-	if err != nil {
+	if err != nil && !errors.Is(err, errAborted) {
 		w.note(func(n *judge.Notes) { n.NotDone = append(n.NotDone, fmt.Sprintf("%v: %v", s, err)) })
 		return nil, errors.Join(err, w.mend(s, undo))
 	}
 	w.note(func(n *judge.Notes) { n.Effects[s.Name] = s.Effect })
 	id := w.steps.Add(1)
 	w.record(s, redlocktest.Record{Kind: redlocktest.Fault, Value: id, At: began, Deadline: w.History.Now()})
+	if err != nil {
+		w.note(func(n *judge.Notes) { n.Aborted = s.String() })
+		return nil, errors.Join(err, w.mend(s, undo))
+	}
 	return func() error {
 		began := w.History.Now()
 		err := w.mend(s, undo)
-		w.record(s, redlocktest.Record{Kind: redlocktest.Healed, Value: id, Began: began, At: w.History.Now()})
+		if errors.Is(err, errAborted) {
+			w.note(func(n *judge.Notes) { n.Aborted = s.String() })
+		} else {
+			w.record(s, redlocktest.Record{Kind: redlocktest.Healed, Value: id, Began: began, At: w.History.Now()})
+		}
 		return err
 	}, nil
 }

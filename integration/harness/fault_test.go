@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -36,6 +37,31 @@ func TestAFaultThatCouldNotBeDoneIsUndoneAndExcusesNothing(t *testing.T) {
 	require.Empty(t, w.History.Records())
 	require.Len(t, w.Notes().NotDone, 1)
 	require.Len(t, w.Notes().NotMended, 1)
+}
+
+// An engine that stalls in the middle of a restart leaves a majority dead.
+func TestAnAbortedFaultIsNotBlamedOnTheLibrary(t *testing.T) {
+	abort := func() error { return errAborted }
+	for name, inject := range map[string]Injector{
+		"while it begins": func(*World, Step) (func() error, error) { return nil, abort() },
+		"while it heals":  func(*World, Step) (func() error, error) { return abort, nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := serverless(t)
+			require.ErrorIs(t, w.Inject(Step{Nodes: []int{0, 1, 2}, Fault: &Fault{Name: "f", Effect: takesMajority, Inject: inject}}), errAborted)
+			require.Equal(t, []string{"fault f", "fault f", "fault f"}, kindsOf(w), "it is never healed")
+
+			summary, err := w.evidence().Judge(judge.All())
+			require.NoError(t, err)
+			verdicts := map[string]judge.Verdict{}
+			for _, v := range summary.Checks {
+				verdicts[v.Name] = v
+			}
+			require.NotEmpty(t, verdicts["back"].NotLookedAt)
+			require.Contains(t, verdicts["felt"].Broken, "f nodes [0 1 2]")
+			require.True(t, verdicts["felt"].IsLate())
+		})
+	}
 }
 
 func TestAFaultIsRecordedBeforeItsEffectsAndCountedOnce(t *testing.T) {

@@ -17,11 +17,21 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 // faultTimeout bounds each start, fault and repair. On a machine that is not busy, each takes well
 // under a second.
 const faultTimeout = time.Minute
+
+// ifOverdue marks the failure of a start, fault or repair as a matter of timing if faultTimeout has
+// passed since it began. A container engine on a busy machine can stall for that long.
+func ifOverdue(t testing.TB, began time.Time) testing.TB {
+	if time.Since(began) >= faultTimeout {
+		return timing.Sensitive(t)
+	}
+	return t
+}
 
 // Set is a number of independent servers of one kind.
 type Set struct {
@@ -48,10 +58,11 @@ func Start(t testing.TB, n int, opts ...Option) *Set {
 	}
 
 	// 1. Start all at once. If some do not start, the test's clean-up still ends the others.
+	began := time.Now()
 	nodes, err := kind.start(t, n, cfg)
 	t.Cleanup(func() { closeAll(t, nodes) })
 	if err != nil {
-		t.Fatalf("servers: %v", err)
+		ifOverdue(t, began).Fatalf("servers: %v", err)
 	}
 
 	// 2. Wait until each of them answers.
@@ -62,7 +73,7 @@ func Start(t testing.TB, n int, opts ...Option) *Set {
 		s := newServer(t, node, cfg)
 		set.servers = append(set.servers, s)
 		if err := s.awaitPing(ctx); err != nil {
-			t.Fatalf("servers: %s does not answer: %v%s", s.Addr(), err, kind.hint)
+			ifOverdue(t, began).Fatalf("servers: %s does not answer: %v%s", s.Addr(), err, kind.hint)
 		}
 	}
 	return set
@@ -328,11 +339,12 @@ func (s *Server) inflict(what string, fault func(ctx context.Context) error) {
 	s.t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	began := time.Now()
 	// Do not use the test's context: clean-ups repair servers too, and by then it has ended.
 	ctx, cancel := context.WithTimeout(context.Background(), faultTimeout)
 	defer cancel()
 	if err := fault(ctx); err != nil {
-		s.t.Fatalf("servers: cannot %s %s: %v", what, s.Addr(), err)
+		ifOverdue(s.t, began).Fatalf("servers: cannot %s %s: %v", what, s.Addr(), err)
 	}
 }
 

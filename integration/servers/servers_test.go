@@ -2,17 +2,22 @@ package servers
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -261,6 +266,36 @@ func TestDeadServerCannotBeFrozen(t *testing.T) {
 	})
 }
 
+// brokenNode is a dead server that does not come up.
+type brokenNode struct {
+	node
+	takes time.Duration
+}
+
+func (brokenNode) addr() string { return "broken" }
+
+func (n brokenNode) up(ctx context.Context, _ bool) error {
+	ctx, cancel := context.WithTimeout(ctx, n.takes)
+	defer cancel()
+	<-ctx.Done()
+	return errors.New("no engine")
+}
+
+func TestOnlyAFaultThatTimesOutGetsASecondTry(t *testing.T) {
+	for takes, wantsSecondTry := range map[time.Duration]bool{time.Second: false, time.Hour: true} {
+		report := filepath.Join(t.TempDir(), "report")
+		require.NoError(t, os.WriteFile(report, nil, 0o600))
+		t.Setenv(timing.ReportEnv, report)
+		synctest.Test(t, func(t *testing.T) {
+			failed := failure(&Server{t: t, node: brokenNode{takes: takes}, dead: true}, (*Server).Restart)
+			reported, err := os.ReadFile(report)
+			require.NoError(t, err)
+			require.Equal(t, wantsSecondTry, len(reported) > 0, takes)
+			require.Equal(t, !wantsSecondTry, strings.Contains(failed, "cannot restart"), takes)
+		})
+	}
+}
+
 // failure returns the message with which a server's method fails its test.
 func failure(s *Server, method func(*Server)) string {
 	t := &recorder{TB: s.t}
@@ -284,6 +319,8 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	r.failure = fmt.Sprintf(format, args...)
 	runtime.Goexit()
 }
+
+func (r *recorder) SkipNow() { runtime.Goexit() }
 
 func runID(t *testing.T, s *Server) string {
 	t.Helper()

@@ -51,6 +51,7 @@ type Notes struct {
 	Effects   map[string]Effect // of each kind that was injected
 	NotDone   []string          // steps whose fault could not be caused
 	NotMended []string          // steps that could not be healed
+	Aborted   string            // a step that has failed the test halfway, and may have left servers dead
 	LeftOut   []string          // steps for which no time remained
 	Repeated  int64             // requests that were sent again
 	Lossy     int64             // promoted replicas that lacked writes

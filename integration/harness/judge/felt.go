@@ -18,6 +18,10 @@ func (e *Evidence) checkFelt() error {
 	if e.Calm {
 		return NotLookedAt("no fault was planned")
 	}
+	if e.Aborted != "" {
+		// Whatever has aborted it has failed the test, and has decided on a second try.
+		return Late{fmt.Errorf("a fault was aborted, for the reason that the test's log gives: %s", e.Aborted)}
+	}
 	s := &e.sum
 	var errs []error
 	if s.Faults == 0 {

@@ -138,6 +138,9 @@ func (e *Evidence) checkHonest() error {
 }
 
 func (e *Evidence) checkBack() error {
+	if e.Aborted != "" {
+		return NotLookedAt("a fault was aborted, and never mended")
+	}
 	if e.NotBack != "" {
 		return errors.New(e.NotBack)
 	}
