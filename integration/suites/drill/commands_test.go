@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -122,7 +123,9 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 func TestANodeThatAnswersIsNotCalledStopped(t *testing.T) {
 	t.Parallel()
 	r := launch(t, "one-node --settle 0"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 3)), "--stop-cmd", "false {node}", "--start-cmd", "false {node}")
-	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 3: exit status 1", "answers, despite --start-cmd for node 3: exit status 1")
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 3: exit status 1")
+	// The node has a second to answer.
+	require.Contains(timing.Sensitive(t), r.Stderr.String(), "answers, despite --start-cmd for node 3: exit status 1")
 	require.NotContains(t, r.Stdout.String()+r.Stderr.String(), "still stopped")
 }
 
