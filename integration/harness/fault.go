@@ -120,19 +120,28 @@ func (w *World) Begin(s Step) (heal func() error, err error) {
 	id := w.steps.Add(1)
 	w.record(s, redlocktest.Record{Kind: redlocktest.Fault, Value: id, At: began, Deadline: w.History.Now()})
 	if err != nil {
-		w.note(func(n *judge.Notes) { n.Aborted = s.String() })
-		return nil, errors.Join(err, w.mend(s, undo))
+		return nil, w.noteAborted(s, errors.Join(err, w.mend(s, undo)))
 	}
 	return func() error {
 		began := w.History.Now()
 		err := w.mend(s, undo)
 		if errors.Is(err, errAborted) {
-			w.note(func(n *judge.Notes) { n.Aborted = s.String() })
-		} else {
-			w.record(s, redlocktest.Record{Kind: redlocktest.Healed, Value: id, Began: began, At: w.History.Now()})
+			return w.noteAborted(s, err)
 		}
+		w.record(s, redlocktest.Record{Kind: redlocktest.Healed, Value: id, Began: began, At: w.History.Now()})
 		return err
 	}, nil
+}
+
+// noteAborted notes a step that has ended with errAborted, and returns err. If the step has skipped
+// the test for a second try, noteAborted ends the calling goroutine instead, because the caller's
+// check of err would fail the test for good.
+func (w *World) noteAborted(s Step, err error) error {
+	w.note(func(n *judge.Notes) { n.Aborted = s.String() })
+	if w.T.Skipped() {
+		w.T.SkipNow()
+	}
+	return err
 }
 
 // mend undoes a step, and waits until its nodes have their replicas again. Until then they may

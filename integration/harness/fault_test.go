@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"syscall"
 	"testing"
@@ -48,8 +49,10 @@ func TestAnAbortedFaultIsNotBlamedOnTheLibrary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := serverless(t)
-			require.ErrorIs(t, w.Inject(Step{Nodes: []int{0, 1, 2}, Fault: &Fault{Name: "f", Effect: takesMajority, Inject: inject}}), errAborted)
+			step := Step{Nodes: []int{0, 1, 2}, Fault: &Fault{Name: "f", Effect: takesMajority, Inject: inject}}
+			require.ErrorIs(t, w.Inject(step), errAborted)
 			require.Equal(t, []string{"fault f", "fault f", "fault f"}, kindsOf(w), "it is never healed")
+			require.Equal(t, takesMajority, w.Notes().Effects["f"], "so it excuses failed calls")
 
 			summary, err := w.evidence().Judge(judge.All())
 			require.NoError(t, err)
@@ -60,9 +63,19 @@ func TestAnAbortedFaultIsNotBlamedOnTheLibrary(t *testing.T) {
 			require.NotEmpty(t, verdicts["back"].NotLookedAt)
 			require.Contains(t, verdicts["felt"].Broken, "f nodes [0 1 2]")
 			require.True(t, verdicts["felt"].IsLate())
+
+			w.T = skipped{t}
+			require.ErrorIs(t, concurrently(1, func(int) error { _ = w.Inject(step); return nil }), errAborted,
+				"a schedule ends before it can fail a test that waits for its second try")
 		})
 	}
 }
+
+// skipped is a test that a marked failure has ended.
+type skipped struct{ testing.TB }
+
+func (skipped) Skipped() bool { return true }
+func (skipped) SkipNow()      { runtime.Goexit() }
 
 func TestAFaultIsRecordedBeforeItsEffectsAndCountedOnce(t *testing.T) {
 	w := serverless(t)
