@@ -53,5 +53,6 @@ export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second t
 # proxies work in the tests' own processes: they would miss their timeouts while a neighbour starts containers.
 limits=(-width 1 -timeout 1h)
 provider=${REDLOCK_TEST_PROVIDER:-$(! command -v "${REDLOCK_REDIS_SERVER:-redis-server}" >/dev/null || echo processes)}
-if [ -n "$short" ] && [ "$provider" = processes ]; then limits=(-width 4); fi
+# The releases keep the long limit: with an empty build cache, compiling them all can take ten minutes.
+if [ -n "$short" ] && [ "$provider" = processes ] && [ "$*" != ./releases ]; then limits=(-width 4); fi
 "$bin/runner" -bin "$bin" "${limits[@]}" $short "$@"
