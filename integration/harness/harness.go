@@ -72,15 +72,14 @@ func Record(t testing.TB, topology Topology, faults Schedule, workload Workload,
 	// 1. Clients.
 	workload.Start(w)
 
-	// 2. Faults. If the schedule or a step gives up, the history so far is judged all the same.
+	// 2. Faults. If the schedule gives up, the history so far is judged all the same.
 	aborted := concurrently(1, func(int) error {
 		w.AwaitCalm()
 		w.note(func(n *judge.Notes) { n.Began = w.History.Now() })
 		faults.Play(ctx, w)
-		if w.Notes().Aborted != "" {
-			return errAborted
+		if w.Notes().Aborted == "" { // otherwise servers may be dead for good
+			w.awaitBack(Sleep)
 		}
-		w.awaitBack(Sleep)
 		return nil
 	})
 
