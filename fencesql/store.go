@@ -20,7 +20,8 @@
 // [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in
 // transaction mode), MariaDB 10.11 and modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and
 // bun's pgdriver can block on a silent server after their ctx was cancelled. In the queue of
-// PgBouncer, lib/pq blocks until query_wait_timeout, which is two minutes by default.
+// PgBouncer, lib/pq blocks until query_wait_timeout, which is two minutes by default. Prefer
+// PgBouncer 1.21 or later: 1.18 to 1.20 can crash when a statement is cancelled.
 //
 // A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
 // but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters

@@ -24,18 +24,18 @@ import (
 	_ "github.com/lib/pq"
 )
 
-// Set is one server of each kind, started at its first use. Parallel tests may share it: each call
-// gives a new, empty database. To share the servers in a package, make a Set a variable, and Close
-// it in TestMain.
+// Set is one PostgreSQL and one MariaDB, each started at its first use. Parallel tests may share
+// it: each call gives a new, empty database. To share the servers in a package, make a Set a
+// variable, and Close it in TestMain.
 type Set struct {
 	// NoSync makes commits quick and not durable. Leave it off in a benchmark.
 	NoSync bool
 	// MariaDBFlags are further flags of mariadbd, for settings that cannot be changed later.
 	MariaDBFlags []string
 
-	postgres, pgBouncer, mariaDB lazy
-	created                      atomic.Int64 // numbers the databases
-	stopped                      atomic.Bool  // PostgreSQL is down, so databases cannot be dropped
+	postgres, mariaDB lazy
+	created           atomic.Int64 // numbers the databases
+	stopped           atomic.Bool  // PostgreSQL is down, so databases cannot be dropped
 }
 
 // Start returns a Set with durable commits that ends with the test.
@@ -56,12 +56,23 @@ func (s *Set) Postgres(t testing.TB) Database {
 	return s.create(t, Database{Driver: PGX, Addr: addr, Name: "postgres"}, " WITH (FORCE)")
 }
 
-// PgBouncer returns a new database on PostgreSQL, behind PgBouncer in transaction mode with 20
-// server connections.
+// PgBouncer returns a new database on PostgreSQL, behind a PgBouncer of its own in transaction mode
+// with 20 server connections. Tests cannot share one: version 1.18 crashes if a client leaves while
+// its cancel request is under way, as it may when a test ends.
 func (s *Set) PgBouncer(t testing.TB) Database {
 	t.Helper()
 	d := s.Postgres(t)
-	d.Addr, d.pooled = s.pgBouncer.addr(t, func() (*server, error) { return startPgBouncer(d.Addr) }), true
+	pooler, err := startPgBouncer(d.Addr)
+	requireStarted(t, err)
+	t.Cleanup(func() {
+		if t.Failed() && pooler.hasExited() {
+			t.Logf("databases: PgBouncer has crashed; its log:\n%s", pooler.log())
+		}
+		if err := pooler.close(); err != nil {
+			t.Errorf("databases: %v", err)
+		}
+	})
+	d.Addr, d.pooler = pooler.addr, pooler
 	return d
 }
 
@@ -95,7 +106,7 @@ func (s *Set) RestartPostgres(whileDown func()) error {
 
 // Close ends the servers and removes their data.
 func (s *Set) Close() error {
-	return errors.Join(s.pgBouncer.close(), s.postgres.close(), s.mariaDB.close())
+	return errors.Join(s.postgres.close(), s.mariaDB.close())
 }
 
 // create makes a database beside admin, and drops it with the test.
@@ -130,7 +141,7 @@ type Database struct {
 	Addr   string // host:port
 	Name   string
 
-	pooled bool
+	pooler *server // nil without PgBouncer
 }
 
 // DSN returns the data source name for the driver. It has a query part, so further parameters
@@ -141,9 +152,9 @@ func (d Database) DSN() string {
 	}
 	dsn := fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", d.Addr, d.Name)
 	switch { // before 1.21, PgBouncer cannot keep a prepared statement between transactions
-	case d.pooled && d.Driver == PGX:
+	case d.pooler != nil && d.Driver == PGX:
 		dsn += "&default_query_exec_mode=exec"
-	case d.pooled:
+	case d.pooler != nil:
 		dsn += "&binary_parameters=yes"
 	}
 	return dsn
@@ -181,13 +192,19 @@ type lazy struct {
 func (l *lazy) addr(t testing.TB, start func() (*server, error)) string {
 	t.Helper()
 	l.once.Do(func() { l.server, l.err = start() })
-	if errors.Is(l.err, exec.ErrNotFound) && os.Getenv("CI") != "true" {
-		t.Skipf("databases: %v", l.err)
-	}
-	if l.err != nil {
-		t.Fatalf("databases: %v", l.err)
-	}
+	requireStarted(t, l.err)
 	return l.server.addr
+}
+
+// requireStarted ends the test if err, the result of a server's start, is not nil.
+func requireStarted(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, exec.ErrNotFound) && os.Getenv("CI") != "true" {
+		t.Skipf("databases: %v", err)
+	}
+	if err != nil {
+		t.Fatalf("databases: %v", err)
+	}
 }
 
 func (l *lazy) close() error {

@@ -53,15 +53,26 @@ func TestEachCallGivesAnEmptyDatabaseWithDurableCommits(t *testing.T) {
 	}
 }
 
+func TestACrashOfPgBouncerSparesOtherDatabases(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := Start(t)
+	earlier, crashed := s.PgBouncer(t), s.PgBouncer(t).pooler
+	require.NoError(t, crashed.process.Kill())
+	require.Eventually(t, crashed.hasExited, time.Minute, 10*time.Millisecond)
+	require.NoError(t, earlier.exec("SELECT 1"))
+	require.NoError(t, s.PgBouncer(t).exec("SELECT 1"))
+}
+
 func TestServersDieWithACrashedTest(t *testing.T) {
 	skipIfShort(t)
 	const env = "REDLOCK_TEST_CRASH"
 	if os.Getenv(env) != "" {
 		s := &Set{NoSync: true}
-		s.PgBouncer(t)
+		pooled := s.PgBouncer(t)
 		s.MariaDB(t)
-		for _, l := range []*lazy{&s.postgres, &s.pgBouncer, &s.mariaDB} {
-			fmt.Println("server", l.server.addr, l.server.dir)
+		for _, server := range []*server{s.postgres.server, pooled.pooler, s.mariaDB.server} {
+			fmt.Println("server", server.addr, server.dir)
 		}
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		return

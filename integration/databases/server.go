@@ -1,7 +1,6 @@
 package databases
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -102,7 +101,7 @@ func (s *server) run() error {
 	if err != nil {
 		return err
 	}
-	log, err := os.Create(filepath.Join(s.dir, "log"))
+	log, err := os.Create(s.logPath())
 	if err != nil {
 		return err
 	}
@@ -119,16 +118,33 @@ func (s *server) run() error {
 		case <-timeout:
 			ended = true
 		case <-time.After(10 * time.Millisecond):
-			if text, _ := os.ReadFile(log.Name()); bytes.Contains(text, []byte(s.ready)) {
+			if strings.Contains(s.log(), s.ready) {
 				return nil
 			}
 		}
 	}
-	text, _ := os.ReadFile(log.Name())
-	if bytes.Contains(text, []byte("already in use")) {
+	text := s.log()
+	if strings.Contains(text, "already in use") {
 		return errPortTaken
 	}
 	return fmt.Errorf("%s did not start; its log:\n%s", args[0], text)
+}
+
+func (s *server) logPath() string { return filepath.Join(s.dir, "log") }
+
+// log returns what the server has printed since its last start.
+func (s *server) log() string {
+	text, _ := os.ReadFile(s.logPath())
+	return string(text)
+}
+
+func (s *server) hasExited() bool {
+	select {
+	case <-s.exited:
+		return true
+	default:
+		return false
+	}
 }
 
 func (s *server) cmd(args []string) *exec.Cmd {
