@@ -50,7 +50,7 @@ func TestACommitThatLandsLongAfterAShortTimeoutIsNotLost(t *testing.T) {
 	for name, c := range map[string]struct {
 		start   func(*testing.T) server
 		dsn     string        // is appended
-		timeout time.Duration // of the ctx
+		timeout time.Duration // of the commit's ctx
 	}{
 		"a ctx on PostgreSQL":    {func(t *testing.T) server { return server{sqlServers.Postgres(t), fencesql.Postgres} }, "", shortTimeout},
 		"readTimeout on MariaDB": {func(t *testing.T) server { return server{sqlServers.MariaDB(t), fencesql.MySQL} }, "&readTimeout=500ms", patience},
@@ -67,9 +67,15 @@ func TestACommitThatLandsLongAfterAShortTimeoutIsNotLost(t *testing.T) {
 			first := relayed.mustOpen(t)
 
 			afterTimeout(t, nodes, func(ctx context.Context) error {
-				ctx, cancel := context.WithTimeout(ctx, c.timeout)
-				defer cancel()
-				return ordinaryTx(ctx, first, func(ctx context.Context, tx session) error { return tx.transfer(ctx, a, firstAmount) })
+				return ordinaryTx(ctx, first, func(ctx context.Context, tx session) error {
+					if err := tx.transfer(ctx, a, firstAmount); err != nil {
+						return err
+					}
+					// The timeout begins only here: on a busy machine, the login alone outlasts it.
+					ctx, cancel := context.WithTimeout(ctx, c.timeout)
+					defer cancel()
+					return tx.exec(ctx, commit)
+				})
 			}, func(ctx context.Context, sinceTimeout time.Duration) error {
 				if !obstacle.reached() {
 					timing.Sensitive(t).Fatal("the timeout has come before the commit")
