@@ -104,7 +104,7 @@ func (s *Set) RestartPostgres(whileDown func()) error {
 	return nil
 }
 
-// Close ends the servers and removes their data.
+// Close ends PostgreSQL and MariaDB, and removes their data. A PgBouncer ends with its test.
 func (s *Set) Close() error {
 	return errors.Join(s.postgres.close(), s.mariaDB.close())
 }
