@@ -22,22 +22,25 @@ import (
 )
 
 // The scripts of a job. The task outlasts two graces, and dies of TERM. The worker waits for its task
-// after TERM. The caught task handles HUP, as any Go program does.
+// after TERM. The caught task handles HUP, as any Go program does. The tidy script has a step after
+// its task, and cleans up however it ends.
 var jobScripts = map[string]string{
 	"task":   "echo debit >>log; sleep 11; echo credit >>log",
 	"caught": `trap : HUP; echo debit >>log; perl -e '$SIG{HUP} = sub {}; sleep 11'; echo credit >>log`,
 	"worker": "trap 'wait; exit 0' TERM; sh task & wait",
+	"tidy":   "set -e; cleanup() { [ -e tidied ] || echo cleanup >>log; : >tidied; }; trap cleanup EXIT INT TERM; sh task; echo mail >>log",
 }
 
 // What the log has once the next owner has run.
 const (
 	whole = "debit credit next"
 	cut   = "debit next"
+	tidy  = "debit cleanup next"
 )
 
 const byTerm, byKill = cli.ExitSignal + int(syscall.SIGTERM), cli.ExitSignal + int(syscall.SIGKILL)
 
-// jobTable crosses command lines without flags with a signal to redlock, which comes after the debit.
+// jobTable crosses plain command lines with a signal to redlock, which comes after the debit.
 var jobTable = []struct {
 	line   string
 	needs  string // a program; su needs root, too
@@ -53,6 +56,9 @@ var jobTable = []struct {
 	{line: `run k -- sh worker`, signal: syscall.SIGTERM, log: whole},
 	{line: `lead k -- sh worker`, signal: syscall.SIGTERM, log: whole},
 	{line: `run k -- sh task`, signal: syscall.SIGTERM, log: cut, code: byTerm},
+	{line: `run k -- sh tidy`, signal: syscall.SIGTERM, log: tidy, code: byTerm},
+	{line: `lead k -- bash tidy`, needs: "bash", signal: syscall.SIGTERM, log: tidy, code: byTerm},
+	{line: `run k --max-hold 9s -- bash tidy`, needs: "bash", log: tidy, code: cli.ExitLost},
 	{line: `run k -- sh task`, signal: syscall.SIGHUP, log: cut, code: cli.ExitSignal + int(syscall.SIGHUP)},
 	{line: `run k -- bash task`, needs: "bash", signal: syscall.SIGINT, log: cut, code: cli.ExitInterrupted},
 

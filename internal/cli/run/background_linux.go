@@ -17,8 +17,13 @@ import (
 // isInBackgroundOf returns whether a shell has started p with &. QUIT says nothing here, because
 // bash always ignores it.
 func (p procStat) isInBackgroundOf(shell procStat) bool {
+	return p.hasBegunToIgnoreInt() || p.hasOwnNullStdin(shell)
+}
+
+// hasOwnNullStdin returns whether p reads from /dev/null, and has not inherited that from a shell.
+func (p process) hasOwnNullStdin(shell procStat) bool {
 	inherited := shell.hasOpen(syscall.Stdin, os.DevNull) && !p.hasReopenedStdinOf(shell.process)
-	return p.hasBegunToIgnoreInt() || p.hasOpen(syscall.Stdin, os.DevNull) && !inherited
+	return p.hasOpen(syscall.Stdin, os.DevNull) && !inherited
 }
 
 // hasReopenedStdinOf returns whether the stdin of two processes stems from two calls of open; false
@@ -41,10 +46,11 @@ func (p procStat) isBackgroundWork() bool {
 // mayHideNohup returns whether p handles HUP and INT, as servers do. That leaves no trace of nohup.
 // The runtimes of Go and Java handle HUP in any program, but leave an ignored INT alone.
 func (p procStat) mayHideNohup() bool {
-	return p.caught&(1<<(syscall.SIGHUP-1)) != 0 && !p.ignores(syscall.SIGINT)
+	return p.catches(syscall.SIGHUP) && !p.ignores(syscall.SIGINT)
 }
 
 func (p procStat) ignores(s syscall.Signal) bool { return p.ignored&(1<<(s-1)) != 0 }
+func (p procStat) catches(s syscall.Signal) bool { return p.caught&(1<<(s-1)) != 0 }
 
 // hasBegunToIgnoreInt is false if p may have inherited that from redlock's caller. QUIT is never
 // inherited, because Go resets it.
@@ -54,10 +60,12 @@ func (p procStat) hasBegunToIgnoreInt() bool {
 
 // hasOpen returns whether a descriptor of p is the file at path; false if we may not look.
 func (p process) hasOpen(fd int, path string) bool {
-	its, err := os.Stat(fmt.Sprintf("/proc/%d/fd/%d", p.pid, fd))
+	its, err := os.Stat(p.descriptor(fd))
 	file, _ := os.Stat(path)
 	return err == nil && os.SameFile(its, file)
 }
+
+func (p process) descriptor(fd int) string { return fmt.Sprintf("/proc/%d/fd/%d", p.pid, fd) }
 
 func (p process) hasOtherUser() bool {
 	var dir syscall.Stat_t

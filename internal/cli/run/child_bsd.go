@@ -16,6 +16,8 @@ func adoptOrphans() {}
 func findProcess(int) process               { return process{} }
 func (*job) members() []member              { return nil }
 func (*job) noteSessions()                  {}
+func (*job) findForeground() func() error   { return nil }
+func (*job) terminateOrphans() error        { return nil }
 func (process) name() string                { return "" }
 func (process) isStopped() bool             { return false }
 func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }

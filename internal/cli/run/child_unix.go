@@ -159,6 +159,10 @@ func (ch *child) killWatcher() {
 // terminateOthers reaches the processes outside the command's group.
 func (ch *child) terminateOthers() error { return ch.job.signalOthers(unix.SIGTERM) }
 
+// findForeground and terminateOrphans reach processes one by one, see foreground_linux.go.
+func (ch *child) findForeground() (terminate func() error) { return ch.job.findForeground() }
+func (ch *child) terminateOrphans() error                  { return ch.job.terminateOrphans() }
+
 func (ch *child) pid() int { return ch.job.group }
 
 // findStopped returns a process of the job that a signal has stopped; 0 if none is known.
@@ -221,8 +225,13 @@ func startWatcher(env []string) (*watcherProcess, error) {
 	adoptOrphans()
 	inherited := job{root: findProcess(os.Getpid()), sessions: new(suSessions)}
 	w.hasSiblings = len(inherited.members()) > 0
+	files := stdio()
+	if null := writableNullStdin(); null != nil {
+		defer null.Close()
+		files[0] = null
+	}
 	p, err := os.StartProcess(path, []string{watcherName, watcherName, strconv.Itoa(ends[1])},
-		&os.ProcAttr{Env: env, Files: stdio(), Sys: &syscall.SysProcAttr{Setpgid: true}})
+		&os.ProcAttr{Env: env, Files: files, Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
 		_ = conn.Close()
 		return nil, err
@@ -236,6 +245,17 @@ func startWatcher(env []string) (*watcherProcess, error) {
 		}
 	}()
 	return w, nil
+}
+
+// writableNullStdin opens /dev/null for reading and writing, if that is our stdin; otherwise it
+// returns nil. A script's & opens it only for reading, which then shows even without kcmp.
+func writableNullStdin() *os.File {
+	stdin, _ := os.Stdin.Stat()
+	if null, _ := os.Stat(os.DevNull); !os.SameFile(stdin, null) {
+		return nil
+	}
+	null, _ := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	return null
 }
 
 // order has the watcher start the command. It reads killAt once the watcher is ready: on a busy

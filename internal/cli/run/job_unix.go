@@ -24,6 +24,10 @@ type job struct {
 	commandIsSu   bool
 
 	groupEnded atomic.Bool // its number may be another group's by now
+
+	// termed are the processes besides the command that have had TERM one by one. Only the supervisor
+	// uses it.
+	termed []process
 }
 
 // process identifies a process, even after its PID was reused.

@@ -74,6 +74,8 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 	case !l.killAt.IsZero():
 		if time.Now().After(l.killAt) {
 			_ = s.killJob()
+		} else if s.termed == reachForeground {
+			_ = s.child.terminateOrphans()
 		}
 	case !ending && !stopped && !overdue: // they may finish
 		if l.rule == awaitLeftovers && !l.named && lasted >= quietWait {
@@ -111,7 +113,7 @@ func (s *supervisor) terminateLeftovers(why string) {
 	switch s.termed {
 	case reachJob:
 		return
-	case reachGroup:
+	case reachForeground, reachGroup:
 		what = fmt.Sprintf("KILL in %v", s.grace.Round(time.Millisecond))
 	}
 	s.log.Printf("the command has exited and left processes behind: %s to %s, because %s",

@@ -25,8 +25,9 @@ const (
 	headerSize  = 256             // as much as Linux reads of a #! line
 )
 
-// shells take a carriage return in their #! line for an option. Others, such as perl, ignore it.
-var shells = []string{"sh", "ash", "bash", "dash", "ksh", "zsh"}
+// shells are the POSIX shells. They take a carriage return in their #! line for an option, while
+// other interpreters, such as perl, ignore it.
+var shells = []string{"sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"}
 
 // lookPath differs from exec.LookPath in that it follows relative entries of PATH, and tells a
 // file that is not executable from a missing one.

@@ -39,7 +39,8 @@ type directSignals int
 
 const (
 	// allButInterrupt is the default. A shell ignores an INT unless its child dies of it, and programs
-	// with workers expect Ctrl-C to reach all of them.
+	// with workers expect Ctrl-C to reach all of them. TERM also reaches the foreground of a script
+	// with a trap.
 	allButInterrupt directSignals = iota
 	allSignals
 	noSignals

@@ -58,7 +58,8 @@ type reach int
 const (
 	reachNone reach = iota
 	reachCommand
-	reachGroup // the command's process group
+	reachForeground // the programs for which the command, a script with a trap, was waiting
+	reachGroup      // the command's process group
 	reachJob
 )
 
@@ -218,11 +219,25 @@ func (s *supervisor) terminate(left time.Duration) {
 		s.terminateJob()
 	} else if s.termed == reachNone {
 		s.termed = reachCommand
-		s.reportSignalError(s.child.terminateCommand())
+		s.reportSignalError(s.withForeground(s.child.terminateCommand))
 	}
 	signalled() // soon, or it finds the su of a clean-up
 	s.stalls.noteTerm()
 	_ = s.child.wake() // a stopped process does not handle TERM
+}
+
+// withForeground calls terminateCommand. If the command is a script with a trap, it then sends TERM
+// to the programs in its foreground.
+func (s *supervisor) withForeground(terminateCommand func() error) error {
+	var terminateForeground func() error
+	if s.routing.direct == allButInterrupt && s.stage == commandRuns {
+		terminateForeground = s.child.findForeground()
+	}
+	if err := terminateCommand(); err != nil || terminateForeground == nil {
+		return err
+	}
+	s.termed = max(s.termed, reachForeground)
+	return terminateForeground()
 }
 
 // terminateJob sends TERM to the processes that have had none, because many programs take a second
@@ -234,6 +249,9 @@ func (s *supervisor) terminateJob() {
 	switch s.termed {
 	case reachNone, reachCommand:
 		s.reportSignalError(s.child.terminate())
+	case reachForeground:
+		s.reportSignalError(s.child.terminateOrphans())
+		return // the workers of a program that is still stopping have had none
 	case reachGroup:
 		s.reportSignalError(s.child.terminateOthers())
 	}
@@ -358,7 +376,11 @@ func (s *supervisor) forward(sig os.Signal) {
 	} else if s.stage == commandExited && slices.Contains(reloadSignals, sig) {
 		return // it is for the command, and would kill leftovers unnoticed
 	}
-	s.reportSignalError(s.send(sig))
+	if sig == syscall.SIGTERM {
+		s.reportSignalError(s.withForeground(func() error { return s.send(sig) }))
+	} else {
+		s.reportSignalError(s.send(sig))
+	}
 	if isSuspend(sig) && s.stage == commandExited {
 		s.handleStop(sig) // the watcher reports only the stops of the command
 	}

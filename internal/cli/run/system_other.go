@@ -59,8 +59,11 @@ func (ch *child) terminateCommand() error { return ch.tree.kill() }
 func (ch *child) terminate() error        { return ch.tree.kill() }
 func (ch *child) kill() error             { return ch.tree.kill() }
 func (ch *child) terminateOthers() error  { return nil }
+func (ch *child) terminateOrphans() error { return nil }
 func (ch *child) resume() error           { return nil }
 func (ch *child) wake() error             { return nil }
+
+func (ch *child) findForeground() (terminate func() error) { return nil }
 
 func (ch *child) pid() int               { return ch.tree.command.Pid }
 func (ch *child) processNames() []string { return nil }

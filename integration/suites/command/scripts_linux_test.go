@@ -1,0 +1,207 @@
+package command
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/stretchr/testify/require"
+)
+
+// These tests are about scripts with a trap. A probe handles INT and QUIT, as celery and gunicorn
+// do, so its signals do not show whether it was started with &.
+
+const byTerm = cli.ExitSignal + int(syscall.SIGTERM)
+
+func forShells(t *testing.T, test func(t *testing.T, shell wrapper)) {
+	t.Parallel()
+	for _, shell := range []string{"bash", "dash", "busybox sh"} {
+		t.Run(shell, func(t *testing.T) { t.Parallel(); test(t, wrapper{line: shell}) })
+	}
+}
+
+// withNullStdin starts redlock as systemd does.
+func withNullStdin(c *exec.Cmd) { c.Stdin = nil }
+
+// twoSteps returns a script that cleans up when it ends. Its second step would report as a probe.
+func twoSteps(first string) string {
+	return "set -e; cleanup() { echo cleaned >>log; }; trap cleanup EXIT INT TERM\n" + first + "\n$P second"
+}
+
+// requireStop waits for the TERM of a step, which then fails, as one that has not finished does.
+func (j wrappedJob) requireStop(steps ...*probe) {
+	for _, step := range steps {
+		require.Equal(j.t, "terminated", clitest.Await(j.t, "TERM to the "+step.role, step.said))
+	}
+	for _, step := range steps {
+		step.exit(byTerm)
+	}
+}
+
+// requireCleanedUp is for a job that has ended.
+func (j wrappedJob) requireCleanedUp() {
+	notCalled(j.t, j.probes)
+	require.Contains(j.t, clitest.ReadFile(j.t, filepath.Join(filepath.Dir(j.path), "log")), "cleaned")
+}
+
+func TestTermStopsAScriptWithATrap(t *testing.T) {
+	forShells(t, func(t *testing.T, shell wrapper) {
+		for _, step := range []string{
+			"$P step stubborn",
+			"x=$($P step stubborn)",
+			"($P step stubborn; $P second)",
+			"$P step stubborn | $P filter stubborn",
+			"timeout 60 $P step stubborn",
+			shell.line + ` -c '$P step stubborn; $P second'`,
+			shell.line + ` -c 'trap "exit 143" TERM; $P step stubborn; $P second'`,
+		} {
+			t.Run(step, func(t *testing.T) {
+				j := shell.launch(t, "", twoSteps(step), withNullStdin)
+				steps := []*probe{j.next()}
+				if strings.Contains(step, "filter") {
+					steps = append(steps, j.next())
+				}
+				j.Signal(syscall.SIGTERM)
+				j.requireStop(steps...)
+				j.RequireExit(byTerm)
+				j.requireCleanedUp()
+			})
+		}
+	})
+}
+
+func TestAScriptCleansUpBeforeItsLockEnds(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		j := wrapper{line: "bash", verb: verb}.launch(t, "--ttl 20s --grace 10s", twoSteps("$P step stubborn"))
+		step := j.next()
+		revokeKey(t, j.nodes)
+		j.requireStop(step)
+		if verb == "lead" { // or it becomes a standby
+			j.Signal(syscall.SIGTERM)
+		}
+		j.RequireExit(cli.ExitLost)
+		j.requireCleanedUp()
+	})
+	t.Run("--max-hold", func(t *testing.T) {
+		j := wrapper{line: "dash"}.launch(t, "--max-hold 20s --grace 15s", twoSteps("$P step stubborn"))
+		j.requireStop(j.next())
+		j.RequireExit(cli.ExitLost)
+		j.requireCleanedUp()
+	})
+}
+
+func TestTermStopsAScriptOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	for name, w := range map[string]wrapper{
+		"su -c": su, "runuser -u": wrappers["runuser -u"], "sudo": wrappers["sudo"], "setpriv": wrappers["setpriv"],
+		"su in a script": {line: su.line, root: true, within: `trap 'exit 143' TERM; "$@"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// Without set -e, the second step begins if the first hears of the TERM before its shell.
+			j := w.launch(t, "", "trap 'echo cleaned >>log; exit 143' TERM; $P step; $P second")
+			step := j.next()
+			require.NoError(t, os.Chmod(filepath.Dir(j.path), 0o777))
+			j.Signal(syscall.SIGTERM)
+			clitest.Await(t, "the end of the step", step.death)
+			j.Code()
+			j.requireCleanedUp()
+		})
+	}
+}
+
+func TestTheWorkerOfAForwardingWrapperGetsOneTerm(t *testing.T) {
+	forShells(t, func(t *testing.T, shell wrapper) {
+		starts := []string{"$P worker stubborn &", "(cd /; exec $P worker stubborn) &"}
+		if shell.line == "bash" {
+			starts = append(starts, "set -m; $P worker stubborn &")
+		}
+		for _, start := range starts {
+			for _, setup := range []clitest.Setup{withNullStdin, func(*exec.Cmd) {}} {
+				// The wrapper forwards another signal, so any TERM is redlock's.
+				j := shell.launch(t, "", `trap 'kill -USR1 $!; wait $!; exit $?' TERM; `+start+" wait", setup)
+				worker := j.next()
+				j.Signal(syscall.SIGTERM)
+				require.Equal(t, syscall.SIGUSR1.String(), clitest.Await(t, "the signal", worker.said), start)
+				time.Sleep(100 * time.Millisecond) // redlock signals the shell first
+				requireSpared(t, worker)
+				worker.exit(5)
+				j.RequireExit(5)
+			}
+		}
+	})
+}
+
+// A script's & has redlock ignore INT and read from /dev/null, and its job inherits both.
+func TestARedlockInTheBackgroundTellsTheForeground(t *testing.T) {
+	forShells(t, func(t *testing.T, shell wrapper) {
+		inherit := clitest.InShell(`trap '' INT; exec "$0" "$@" </dev/null`)
+		j := shell.launch(t, "", "trap 'wait; exit 3' TERM; $P worker stubborn & $P step stubborn", inherit)
+		worker, step := j.pair("worker")
+		j.Signal(syscall.SIGTERM)
+		j.requireStop(step)
+		requireSpared(t, worker)
+		worker.exit(0)
+		j.RequireExit(3)
+	})
+}
+
+func TestTheWorkersOfAForegroundProgramFinish(t *testing.T) {
+	forShells(t, func(t *testing.T, shell wrapper) {
+		j := shell.launch(t, "", "trap 'exit 3' TERM; $P server stubborn worker")
+		server, worker := j.pair("server")
+		j.Signal(syscall.SIGTERM)
+		require.Equal(t, "terminated", clitest.Await(t, "TERM", server.said))
+		requireSpared(t, worker)
+		worker.exit(0)
+		server.exit(0)
+		j.RequireExit(3)
+	})
+}
+
+// With only a trap for EXIT, bash exits at once, and its foreground program becomes a leftover.
+func TestAForegroundThatOutlastsItsScriptGetsOneTerm(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		j := wrapper{line: "bash", verb: verb}.launch(t, "--grace 15s", "trap : EXIT; $P helper stubborn & $P server stubborn worker")
+		all := j.byRole(3)
+		j.Signal(syscall.SIGTERM)
+		require.Equal(t, "terminated", clitest.Await(t, "TERM", all["server"].said))
+		require.Equal(t, "terminated", clitest.Await(t, "TERM", all["helper"].said))
+		for _, w := range all {
+			requireSpared(t, w)
+		}
+		all["server"].exit(0)
+		require.Equal(t, "terminated", clitest.Await(t, "TERM to the orphan", all["worker"].said))
+		for _, role := range []string{"helper", "worker"} {
+			requireSpared(t, all[role])
+			all[role].exit(0)
+		}
+		j.RequireExit(byTerm)
+	})
+}
+
+func TestTheFilterOfAScriptsOutputGetsItsCleanUp(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "bash"}.launch(t, "", "exec > >(cat >log); trap 'sleep 0.1; echo cleaned; exit 3' TERM; $P step stubborn")
+	step := j.next()
+	j.Signal(syscall.SIGTERM)
+	j.requireStop(step)
+	j.RequireExit(3)
+	j.requireCleanedUp()
+}
+
+func TestWithSingleChildAScriptFinishesItsStep(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "dash"}.launch(t, "--single-child", "trap 'exit 3' TERM; $P step stubborn")
+	step := j.next()
+	j.Signal(syscall.SIGTERM)
+	require.Never(t, func() bool { return len(step.said) > 0 }, time.Second, 10*time.Millisecond, "the step was signalled")
+	step.exit(0)
+	j.RequireExit(3)
+}
