@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"crypto/tls"
 	"fmt"
 
 	"github.com/redlock/redlock"
@@ -87,7 +86,7 @@ func (l NodeList) Parse() ([]target.URL, error) {
 		if n.Server != nil { // or NewClient waits for a DNS lookup
 			n.Server.MaintNotificationsConfig = goredis.NoNotifications()
 		}
-		switch c := tlsOf(n); {
+		switch c := n.TLS(); {
 		case l.TLS == TLSFiles{}:
 		case c == nil: // never send a password in clear text because of one letter
 			return nil, Usagef("%s has no TLS: begin its URL with %s, or leave out %s", l.name(i), tlsScheme(n), l.TLS.source())
@@ -96,16 +95,6 @@ func (l NodeList) Parse() ([]target.URL, error) {
 		}
 	}
 	return nodes, nil
-}
-
-func tlsOf(n target.URL) *tls.Config {
-	switch {
-	case n.Cluster != nil:
-		return n.Cluster.TLSConfig
-	case n.Sentinel != nil:
-		return n.Sentinel.TLSConfig
-	}
-	return n.Server.TLSConfig
 }
 
 func tlsScheme(n target.URL) string {

@@ -59,7 +59,7 @@ func (r *rotation) targets() ([]target.Target, error) {
 // follow returns entry i with a dialer and a provider of credentials.
 func (r *rotation) follow(i int) target.URL {
 	n := cloneURL(r.first[i])
-	switch dialer := r.dialer(tlsOf(n)); {
+	switch dialer := r.dialer(n.TLS()); {
 	case n.Cluster != nil:
 		n.Cluster.Dialer = dialer
 		n.Cluster.CredentialsProvider = func() (string, string) { now := r.login(i).Cluster; return now.Username, now.Password }
@@ -106,7 +106,7 @@ func (r *rotation) readNode(i int) (*target.URL, error) {
 	switch {
 	case at < 0:
 		return nil, fmt.Errorf("%s no longer lists node %d, and only a restart changes the nodes", r.list.file, i+1)
-	case tlsOf(nodes[at]) != nil && tlsOf(r.first[i]) == nil:
+	case nodes[at].TLS() != nil && r.first[i].TLS() == nil:
 		// The node's password would be sent in clear text.
 		return nil, fmt.Errorf("%s now has TLS for node %d, and only a restart turns that on", r.list.file, i+1)
 	}

@@ -3,6 +3,7 @@ package nodelist
 import (
 	"encoding/binary"
 	"net/url"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -55,9 +56,13 @@ func (read listReader) parse(text string) ([]target.URL, error) {
 	return target.ParseURLs(texts(entries))
 }
 
+func fill(layout string, nodes []string) string {
+	return strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
+}
+
 func requireReadBack(t *testing.T, nodes []string, layout string, read listReader) {
 	t.Helper()
-	text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
+	text := fill(layout, nodes)
 	got, err := read(text)
 	require.NoError(t, err, text)
 	require.Equal(t, nodes, texts(got), text)
@@ -71,6 +76,7 @@ func TestEveryLayoutGivesTheSameNodes(t *testing.T) {
 		"redis://u:p=w'd@a:1 valkeys://:1%3B2@b unix:///run/s?db=1",
 		"redis://a:1 b:2 c:3",
 		"a:1 redis://u:p@b:2 c:3",
+		"a:1 rediss://b:2 redis://c:3",
 		"redis+cluster://a:1?addr=b:2 redis://c:3 redis+sentinel://d:4?master_name=m&password=p",
 	} {
 		nodes := strings.Fields(list)
@@ -115,6 +121,9 @@ func TestAnythingElseIsRefused(t *testing.T) {
 		"a:7001,:7002":                "no host",
 		"10.0.0.1:6379,.2:6379":       "no host name",
 		"rediss://a:1,b:2,c:3":        "several hosts",
+		"rediss://:hunter2@a:1, b:2":  "several hosts",
+		"redis://:hunter2@a:1 , b:2":  "several hosts",
+		"redis://a:1, b:2/2":          "several hosts",
 		`"redis://:hunter2@a:1,b:2"`:  "several hosts",
 		"redis://a:1,b:2,c:3/2":       "several hosts",
 		"redis+cluster://a:1,b:2,c:3": `\?addr=host:port`,
@@ -156,6 +165,35 @@ func TestAnythingElseIsRefused(t *testing.T) {
 			require.Regexp(t, want, err.Error(), "%.50q", text)
 			require.NotContains(t, err.Error(), "hunter2")
 		}
+	}
+}
+
+func TestNoLayoutDialsANodeWithoutTheTLSOfItsList(t *testing.T) {
+	for _, list := range []string{"rediss://a:1 b:2 c:3", "redis://a:1 valkeys://b:2?db=1 c:3", "rediss://a:1 rediss://b:2 c:3"} {
+		nodes := strings.Fields(list)
+		_, err := target.ParseURLs(nodes)
+		require.ErrorContains(t, err, "write rediss:// before it", list)
+		for _, layout := range layouts {
+			for _, read := range listReaders {
+				_, err := read.parse(fill(layout, nodes))
+				require.Regexp(t, "several hosts|write rediss:// before it", err, layout)
+			}
+		}
+	}
+	_, err := target.ParseURLs([]string{"rediss+cluster://a:1", ":hunter2@b:2"})
+	require.ErrorContains(t, err, "node 2 of 2 has no scheme")
+	require.NotContains(t, err.Error(), "hunter2")
+}
+
+func TestAListTakesMemoryOnlyForItsEntries(t *testing.T) {
+	const size = 4 << 20
+	for _, filler := range []string{"\n", "\r", "\r\n", " \n", "#\n", ",\n", ",", " , ", "a,", "a\n", `"" `, "&"} {
+		text := "redis://a:1?" + strings.Repeat(filler, size/len(filler))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, _ = listReader(Split).parse(text)
+		runtime.ReadMemStats(&after)
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(12*size), "%q", filler)
 	}
 }
 

@@ -1,6 +1,7 @@
 package target
 
 import (
+	"crypto/tls"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,6 +31,17 @@ func (n URL) Addrs() []string {
 	return []string{n.Server.Addr}
 }
 
+// TLS returns the node's configuration of TLS; nil if it uses none.
+func (n URL) TLS() *tls.Config {
+	switch {
+	case n.Cluster != nil:
+		return n.Cluster.TLSConfig
+	case n.Sentinel != nil:
+		return n.Sentinel.TLSConfig
+	}
+	return n.Server.TLSConfig
+}
+
 const (
 	errSyntax   = reason.Text("its URL does not parse: " + serverForm + ", one port, and the password percent-encoded")
 	errScheme   = reason.Text("its URL must start with redis://, unix://, redis+cluster:// or redis+sentinel://; write rediss for TLS")
@@ -38,6 +50,9 @@ const (
 	errDatabase = reason.Text("its path must be a database number, as in /0; in a password write / as %2F")
 	errTwoDBs   = reason.Text("its URL names two databases, and clients differ on which counts: leave one out")
 )
+
+// maxParameters is the limit of url.ParseQuery. It is checked earlier, to bound the work before that.
+const maxParameters = 10_000
 
 var schemes = lazy.Regexp(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
 
@@ -68,6 +83,9 @@ func ParseURL(text string) (URL, error) {
 		return URL{}, errSyntax
 	}
 	overTLS := scheme != nil && scheme[1] == "s"
+	if strings.Count(u.RawQuery, "&") > maxParameters {
+		return URL{}, errQuery
+	}
 	dropNeedless(u, overTLS)
 	_, badQuery := url.ParseQuery(u.RawQuery) // go-redis would drop the parameters that do not parse
 	switch {

@@ -38,20 +38,14 @@ func parseCluster(u *url.URL) (_ URL, err error) {
 			return URL{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
 		}
 	}
-	overTLS := u.Scheme == "rediss"
-	dropParameters(u, func(name, _ string) bool {
-		return name == "db" || name == "votes" || overTLS && slices.Contains(switches, name)
-	})
+	dropParameters(u, func(name, _ string) bool { return name == "db" || name == "votes" })
 
 	// 2. The rest.
 	if n.Cluster, err = redis.ParseClusterURL(u.String()); err != nil {
 		return URL{}, blameParameter(*u, parses(redis.ParseClusterURL))
 	}
-	if c := n.Cluster.TLSConfig; c != nil {
-		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, isOn(query, skipVerify)
-		if shareServerName(c); isOn(query, verifyNodeHost) {
-			c.ServerName = ""
-		}
+	if n.Cluster.TLSConfig != nil {
+		shareServerName(n.Cluster.TLSConfig)
 	}
 	return n, nil
 }

@@ -12,6 +12,9 @@ import (
 // up the process's connections.
 const MaxNodes = 1000
 
+// ErrTooMany is the error for a list that is longer than MaxNodes.
+var ErrTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
+
 // ParseURLs reads a list with one node in each entry. Errors name the entry, as "node 2 of 3". An
 // empty list is no error here.
 func ParseURLs(entries []string) ([]URL, error) {
@@ -21,14 +24,19 @@ func ParseURLs(entries []string) ([]URL, error) {
 // ParseNamedURLs is ParseURLs with the caller's names for the entries.
 func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, _ error) {
 	if len(entries) > MaxNodes {
-		return nil, reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
+		return nil, ErrTooMany
 	}
-	first := map[identity]int{}
+	first, afterTLS := map[identity]int{}, false
 	for i, entry := range entries {
 		n, err := ParseURL(entry)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name(i), err)
 		}
+		// Some clients let further hosts inherit from a URL, and a program may have split such a list.
+		if afterTLS && !HasScheme(strings.TrimSpace(entry)) {
+			return nil, reason.Format("%s has no scheme, so it would lack the TLS of the URL before it: write rediss:// before it, or redis:// for no TLS", name(i))
+		}
+		afterTLS = afterTLS || n.TLS() != nil
 		for _, id := range n.identities() {
 			switch j, seen := first[id]; {
 			case !seen:

@@ -55,23 +55,9 @@ func dropNeedless(u *url.URL, overTLS bool) {
 	})
 }
 
-// The switches of TLS. The second is for a cluster.
-const skipVerify, verifyNodeHost = "skip_verify", "tls_verify_node_host"
-
-var switches = []string{skipVerify, verifyNodeHost}
-
-func isOn(query url.Values, name string) bool {
-	return query.Get(name) == "true" || query.Get(name) == "1"
-}
-
 // checkParameters refuses what go-redis would take in silence.
 func checkParameters(u *url.URL, overTLS bool) error {
 	query := u.Query()
-	for _, name := range switches {
-		if !slices.Contains([]string{"", "0", "1", "false", "true"}, query.Get(name)) {
-			return cureFor([]string{name}, overTLS)
-		}
-	}
 	for _, name := range strings.Fields(emptyPasswords) {
 		if query.Has(name) {
 			return cureFor([]string{name}, overTLS)
@@ -132,8 +118,8 @@ var cures = []cure{
 	{names: "ssl_check_hostname ssl[verify_peer_name]", isTLS: true, advice: "leave it out, and use a host name that the server's certificate has"},
 	{names: "ssl_ca_certs ssl_ca_path ssl_ca_data ssl[cafile] ssl[capath]", isTLS: true, advice: "leave it out, and " + reason.GiveCA},
 	{names: "ssl_certfile ssl_keyfile ssl_password ssl[local_cert] ssl[local_pk]", isTLS: true, advice: "leave it out, and " + reason.GiveCert},
-	{names: skipVerify, isTLS: true, advice: "it must be true or false"},
-	{names: verifyNodeHost, isTLS: true, advice: "it must be true or false, and is only for a cluster"},
+	{names: "skip_verify", isTLS: true, advice: "it must be true or false"},
+	{names: "tls_verify_node_host", isTLS: true, advice: "it must be true or false, and is only for a cluster"},
 	{names: "ssl_min_version ssl_ciphers ssl_validate_ocsp ssl_validate_ocsp_stapled ssl_include_verify_flags ssl[peer_fingerprint]",
 		isTLS: true, advice: checkElsewhere},
 	{names: "ssl tls scheme", isTLS: true, advice: "leave it out, because rediss:// means TLS"},

@@ -81,38 +81,39 @@ var refused = map[string]string{
 	"redis://a/2?db=3":    "two databases",
 	"redis://a/0?db=3":    "two databases",
 	"unix:///s?db=2&db=3": "two databases",
-	"redis+sentinel://a/2?master_name=m&db=3":           "two databases",
-	"redis://u@a?auth_empty_password=true":              "write any password",
-	"rediss://a?tls_verify_node_host=true":              "only for a cluster",
-	"rediss+cluster://a?tls_verify_node_host=yes":       "true or false",
-	"redis+cluster://a?addr=hunter2@b:1":                "a parameter of its own",
-	"redis://u:hunter2/x@a":                             "percent-encoded",
-	"http://u:hunter2@a":                                "must start with",
-	"redis://u:1#hunter2@a":                             "%23",
-	"unix://u:hunter2@":                                 "redis.sock",
-	"redis://u:1/hunter2@a":                             "database number",
-	"redis://u:1?hunter2@a":                             "query parameter",
-	"redis://a?master_name=m":                           "redis+sentinel://",
-	"redis://a?addr=b:1":                                "redis+cluster://",
-	"redis+cluster://:hunter2@a/1":                      "only database 0",
-	"redis+cluster://a?db=1":                            "only database 0",
-	"redis+cluster://a?votes=2":                         "1, 3 or 5",
-	"redis+cluster://a?votes=":                          "1, 3 or 5",
-	"redis+cluster://a?votes=3&votes=5":                 "given once",
-	"redis+cluster://a?addr=b:1;votes=3":                "join parameters with &",
-	"redis+cluster://a?addr=b:1,c:2":                    "as addr=host:port",
-	"redis+cluster://a,b":                               "as addr=host:port",
-	"redis+cluster://a?addr=b:251030":                   "65535",
-	"redis+cluster://:hunter2@:":                        "no host",
-	"redis+cluster://a?password=hunter2":                "the parameter password",
-	"redis+sentinel://a?password=hunter2":               "master_name",
-	"redis+sentinel://a:0?master_name=m":                "65535",
-	"redis+sentinel://a?master_name=m&replica_only=1":   "only a master",
-	"rediss://a?skip_verify=yes":                        "true or false",
-	"rediss+sentinel://a?master_name=m&skip_verify=T":   "true or false",
-	"redis+sentinel://a/m":                              "database number",
-	"redis+sentinel://a?master_name=m&votes=3":          "the parameter votes",
-	"redis+sentinel://a?master_name=m&route_randomly=1": "only a master",
+	"redis+sentinel://a/2?master_name=m&db=3":            "two databases",
+	"redis://u@a?auth_empty_password=true":               "write any password",
+	"rediss://a?tls_verify_node_host=true":               "only for a cluster",
+	"rediss+cluster://a?tls_verify_node_host=yes":        "true or false",
+	"redis+cluster://a?addr=hunter2@b:1":                 "a parameter of its own",
+	"redis://u:hunter2/x@a":                              "percent-encoded",
+	"http://u:hunter2@a":                                 "must start with",
+	"redis://u:1#hunter2@a":                              "%23",
+	"unix://u:hunter2@":                                  "redis.sock",
+	"redis://u:1/hunter2@a":                              "database number",
+	"redis://u:1?hunter2@a":                              "query parameter",
+	"redis://a?master_name=m":                            "redis+sentinel://",
+	"redis://a?addr=b:1":                                 "redis+cluster://",
+	"redis+cluster://:hunter2@a/1":                       "only database 0",
+	"redis+cluster://a?db=1":                             "only database 0",
+	"redis+cluster://a?votes=2":                          "1, 3 or 5",
+	"redis+cluster://a?votes=":                           "1, 3 or 5",
+	"redis+cluster://a?votes=3&votes=5":                  "given once",
+	"redis+cluster://a?addr=b:1;votes=3":                 "join parameters with &",
+	"redis+cluster://a?addr=b:1,c:2":                     "as addr=host:port",
+	"redis+cluster://a,b":                                "as addr=host:port",
+	"redis+cluster://a?addr=b:251030":                    "65535",
+	"redis+cluster://:hunter2@:":                         "no host",
+	"redis+cluster://a?password=hunter2":                 "the parameter password",
+	"redis+sentinel://a?password=hunter2":                "master_name",
+	"redis+sentinel://a:0?master_name=m":                 "65535",
+	"redis+sentinel://a?master_name=m&replica_only=1":    "only a master",
+	"rediss+cluster://a?skip_verify=true&skip_verify=no": "true or false",
+	"rediss://a?skip_verify=yes":                         "true or false",
+	"rediss+sentinel://a?master_name=m&skip_verify=T":    "true or false",
+	"redis+sentinel://a/m":                               "database number",
+	"redis+sentinel://a?master_name=m&votes=3":           "the parameter votes",
+	"redis+sentinel://a?master_name=m&route_randomly=1":  "only a master",
 }
 
 func TestARefusalSaysWhyWithoutThePassword(t *testing.T) {
@@ -153,7 +154,8 @@ func TestAGroupAtIPAddressesNeedsACertificateForEach(t *testing.T) {
 }
 
 func TestAClusterIsVerifiedUnlessItsURLSaysOtherwise(t *testing.T) {
-	for query, skips := range map[string]bool{"": false, "?skip_verify=false": false, "?skip_verify=true": true} {
+	for query, skips := range map[string]bool{"": false, "?skip_verify=false": false, "?skip_verify=true": true,
+		"?skip_verify=true&skip_verify=false": false, "?skip_verify=1&skip_verify=": false} {
 		n, err := ParseURL("rediss+cluster://a" + query)
 		require.NoError(t, err)
 		require.Equal(t, skips, n.Cluster.TLSConfig.InsecureSkipVerify, query)
@@ -161,7 +163,7 @@ func TestAClusterIsVerifiedUnlessItsURLSaysOtherwise(t *testing.T) {
 }
 
 func TestAClustersURLMayAskForACertificateForEachServer(t *testing.T) {
-	for query, want := range map[string]string{"true": "", "false": "a"} {
+	for query, want := range map[string]string{"true": "", "false": "a", "false&tls_verify_node_host=true": ""} {
 		n, err := ParseURL("rediss+cluster://a?tls_verify_node_host=" + query)
 		require.NoError(t, err)
 		require.Equal(t, want, n.Cluster.TLSConfig.ServerName)
