@@ -36,6 +36,12 @@ var stockMutants = []mutant{
 		one("quorum.go", "if spec.Once {", "if false {"),
 		check{locktest, "TestWithOnceNeedsAMajorityThatKeepsItsKeys", "whether the job was refused"}},
 	{"under Sentinel, a replica replaces the AOF",
-		one("internal/voters/persistence.go", "(underSentinel || !s.Replicated)", "(underSentinel && false || !s.Replicated)"),
+		one("internal/voters/persistence.go", "&& cfg.UnderSentinel[i] {", "&& false {"),
 		check{locktest, "TestUnderSentinelAReplicaDoesNotReplaceTheAOF", "whether the job was refused"}},
+	{"a replica replaces the AOF where CONFIG could turn it on",
+		one("internal/voters/persistence.go", "(p.config == configPresent || !p.replicated)", "!p.replicated"),
+		check{locktest, "TestWithOnceNeedsAMajorityThatKeepsItsKeys", "whether the job was refused"}},
+	{"the first call with WithOnce does not wait for the answer to CONFIG",
+		one("internal/voters/persistence.go", "vs.Gate.shutIfUnsure()", ""),
+		check{locktest, "TestThePoolsFirstCallWithOnceAwaitsTheAnswerToConfig", "the job ran before the answer"}},
 }

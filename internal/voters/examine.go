@@ -30,7 +30,8 @@ type Finding struct {
 	serverinfo.Summary
 
 	inspectionResult
-	serverTime int64 // in microseconds since 1970; 0 if it was not read
+	persistence persistence
+	serverTime  int64 // in microseconds since 1970; 0 if it was not read
 	// stamps are the stored stamps, which tell when the restart delays of its nonce and its claim
 	// began.
 	stamps  [delayKinds]string
@@ -69,11 +70,17 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	}
 
 	// 4. Collect the advice.
+	if f.persistence = vs.cfg.persistenceOf(i, f.server, configUnasked); f.persistence.hasQuestion() {
+		f.persistence.config = askForConfig(c)
+	}
 	f.Summary = serverinfo.Summarize(info.Val())
 	if f.server.Fault == nil { // a fault may say the same
 		f.Advise(f.MemoryAdvice())
 	}
 	f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
+	if vs.cfg.needsReplicaProbes(f.server) && f.fault == nil {
+		f.Advise(f.server.AdviceOnSingleReplica())
+	}
 	return f
 }
 

@@ -198,7 +198,8 @@ func (g *Gate) mayOpenLocked() bool {
 	if (vote < g.cfg.Need || g.settings.quarantine() > 0) && g.isRecoveringLocked() {
 		return false
 	}
-	return vote >= g.cfg.Need || wait >= g.cfg.Need || open == 0
+	unasked := g.table.unaskedVotesLocked() // see ExpectOnce
+	return vote-unasked >= g.cfg.Need || wait >= g.cfg.Need || open+unasked == 0
 }
 
 // awaitRecovery returns when no node is recovering, or when enough is closed. A node that is

@@ -65,13 +65,15 @@ func (v *Voter) setServer(s serverinfo.Server) {
 	newRun := s.Run != v.server.Run
 	v.server = s
 	if newRun {
+		v.persistence.config = configUnasked
 		v.marker.setRun(s.Run)
 		v.tracker.newRun(s.Run)
 		v.seat.forget()
 		v.prober.reset()
 	}
+	v.persistence = v.cfg.persistenceOf(v.node, s, v.persistence.config)
 	v.gate.update(v.node, func(n *nodeEntry) {
-		n.forgetsHolds = v.cfg.forgetsHolds(v.node, s)
+		n.persistence = v.persistence
 		if n.run, n.process = s.Run, s.Process; newRun {
 			n.markerInvalid = false
 			v.clocks.newRunLocked(v.node)

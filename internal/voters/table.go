@@ -18,8 +18,9 @@ import (
 
 // nodeTable has the state of each node, as its Voter last published it by Gate.update.
 type nodeTable struct {
-	cfg     *config
-	version atomic.Uint64 // rises with every change that each node has to look at
+	cfg         *config
+	version     atomic.Uint64 // rises with every change that each node has to look at
+	expectsOnce atomic.Bool   // see Voters.ExpectOnce
 
 	mu    sync.Mutex // guards nodes, and the parts of the pool that decide by them
 	nodes []nodeEntry
@@ -42,7 +43,7 @@ type nodeEntry struct {
 	run     protocol.Run // of the server that its connection leads to
 	process string       // the same server's run_id, and for a slot its tag; "" if unknown
 
-	forgetsHolds bool // one restart of that server can end a minimum hold, see persistence.go
+	persistence persistence // of that server
 
 	// markerInvalid says that the server may have lost keys within its run, which its marker does
 	// not show: by a wrong clock, a fail-back or a migration. Its Voter has to replace the marker

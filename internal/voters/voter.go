@@ -45,8 +45,9 @@ type Voter struct {
 
 	// What the last inspection has shown. A later reply may add a fault, which then stays until the
 	// next inspection.
-	server serverinfo.Server
-	fault  error // why the server must not vote; nil if it may
+	server      serverinfo.Server
+	persistence persistence
+	fault       error // why the server must not vote; nil if it may
 	// redial says that the node's name may lead to another server by now, so the next inspection
 	// takes a new connection.
 	redial    bool
@@ -186,9 +187,9 @@ func (v *Voter) Step(c Conn) {
 		return
 	}
 
-	// 4. Hear its replicas, and decide whether the node votes. If it does not, the connection may
-	// be gone afterwards.
-	if !v.probeReplicas(c) {
+	// 4. Find out whether it is a managed service, hear its replicas, and decide whether the node
+	// votes. If it does not, the connection may be gone afterwards.
+	if !v.checkConfig(c) || !v.probeReplicas(c) {
 		return
 	}
 	v.decide(c)

@@ -1,6 +1,7 @@
 package voters
 
 import (
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -32,6 +33,8 @@ type Voters struct {
 	failbacks *failbackDetector
 	explainer *voteExplainer
 	times     *timeCollector
+
+	firstOnce sync.Once // see ExpectOnce
 }
 
 // New makes the voters of a pool. It starts no goroutine: each node's own goroutine drives its

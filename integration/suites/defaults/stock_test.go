@@ -165,5 +165,33 @@ func TestAJobRunsOnceThroughRestartsOrIsRefused(t *testing.T) {
 	}
 }
 
+// A master that restarts before a failover is empty, and its replicas copy that.
+func TestAJobOnAMasterWithReplicasRunsOnceOrIsRefused(t *testing.T) {
+	t.Parallel()
+	run := func(t *testing.T, url string) error {
+		pool := openPool(t, []string{url})
+		defer pool.Close()
+		return pool.Do(t.Context(), "invoices", func(context.Context) error { return nil }, redlock.WithOnce(22*time.Hour))
+	}
+	t.Run("a plain replica", func(t *testing.T) {
+		t.Parallel()
+		set := servers.Start(t, 2, servers.WithProvider(servers.NeedsProcesses(t)), servers.WithPeers(&servers.PeerNetwork{}))
+		master := set.Server(0)
+		require.NoError(t, manage.Init(t.Context(), set.Clients()[:1], "lock:"))
+		require.NoError(t, set.Server(1).Follow(master))
+		require.Eventually(t, func() bool { return rig.Info(set.Server(1).Client(), "Replication", "master_link_status") == "up" },
+			patience, 10*time.Millisecond)
+		require.ErrorContains(t, run(t, master.URL()), "CONFIG SET appendonly yes")
+		require.NoError(t, master.Client().ConfigSet(t.Context(), "appendonly", "yes").Err())
+		require.NoError(t, run(t, master.URL()))
+	})
+	t.Run("a cluster", func(t *testing.T) {
+		t.Parallel()
+		servers.NeedsClusters(t)
+		url := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1}).URL(3)
+		require.ErrorContains(t, run(t, url), "CONFIG SET appendonly yes")
+	})
+}
+
 // ageOfAHold lets a later call tell the hold on restarted servers from an attempt of its own.
 const ageOfAHold = 3 * time.Second

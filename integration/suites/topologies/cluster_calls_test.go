@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/internal/testkit/timing"
@@ -20,7 +21,7 @@ import (
 
 func TestEveryCallWorksWithTLSAndTheLeastPermissions(t *testing.T) {
 	t.Parallel()
-	c := startSecured(t, 1, 0)
+	c := startSecured(t, 1, 0, servers.WithAOF())
 	t.Cleanup(func() {
 		for _, m := range c.All() {
 			refusals, err := m.Client().ACLLog(context.Background(), 10).Result()

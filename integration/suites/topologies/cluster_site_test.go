@@ -42,14 +42,14 @@ func options(d harness.Timing, more ...redlock.Option) []redlock.Option {
 
 // startSecured starts three shards that speak TLS. Their user has the documented ACL rule for all
 // prefixes that begin with the default one, and SCAN for Holdings.
-func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration) *servers.Cluster {
+func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration, opts ...servers.Option) *servers.Cluster {
 	page, err := os.ReadFile("../../../docs/cluster.md")
 	require.NoError(t, err)
 	rule := regexp.MustCompile(`ACL SETUSER redlock reset on >PASSWORD (.*)`).FindSubmatch(page)
 	require.NotNil(t, rule, "docs/cluster.md has no ACL rule")
 	return servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: replicas, NodeTimeout: nodeTimeout, TLS: true},
-		servers.WithPassword("another-password"),
-		servers.WithUser(user, password, strings.ReplaceAll(string(rule[1]), "lock:redlock:", "lock:*redlock:")+" +scan"))
+		append(opts, servers.WithPassword("another-password"),
+			servers.WithUser(user, password, strings.ReplaceAll(string(rule[1]), "lock:redlock:", "lock:*redlock:")+" +scan"))...)
 }
 
 // site is an initialized keyspace on a cluster of startSecured.
