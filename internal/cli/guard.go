@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"os"
 	"strconv"
 	"time"
@@ -48,4 +49,11 @@ func GuardOption(guard time.Duration, given bool) redlock.Option {
 		return redlock.WithRestartGuard(guard)
 	}
 	return hook.Library.AssumeGuard(guard)
+}
+
+// MayBeHold returns whether a writer's keys last longer than a TTL, which the guard limits. Nothing
+// tells whether its work has ended: --once stores the whole hold before the job, and token.DoneKey
+// with it.
+func MayBeHold(who *redlock.Holder, guard time.Duration) bool {
+	return !who.Since.IsZero() && !who.Reads && !who.Revoked && who.Left > cmp.Or(guard, DefaultTTL)
 }

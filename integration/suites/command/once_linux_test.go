@@ -146,7 +146,6 @@ func TestACommandIsNotStartedInItsGrace(t *testing.T) {
 func TestASkippedRunFailsIfTheHolderIsOverdue(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 3)
-	clitest.SetAll(ns, "lock:k", token.New(time.Now().Add(-24*time.Hour), "hangs"), time.Hour)
 	for flags, fails := range map[string]bool{
 		"--once 22h":               true,
 		"--min-hold 22h":           true,
@@ -157,6 +156,7 @@ func TestASkippedRunFailsIfTheHolderIsOverdue(t *testing.T) {
 		"-n":                       false,
 		"-q --once 22h":            true,
 	} {
+		clitest.SetAll(ns, "lock:k", token.New(time.Now().Add(-24*time.Hour), "hangs"), cli.DefaultTTL)
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
 		if fails {
 			r.RequireExit(cli.ExitHeld)
@@ -166,4 +166,20 @@ func TestASkippedRunFailsIfTheHolderIsOverdue(t *testing.T) {
 			require.Empty(t, r.Stderr.String(), flags)
 		}
 	}
+}
+
+func TestAShortenedScheduleIsToldHowToEndTheEarlierHold(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "job", "true")
+	s.host("redlock run -E 0 --once 20h k other -- true").RequireExit(cli.ExitOK)
+	time.Sleep(time.Second)
+	r := s.host("redlock run -E 0 --once 500ms k other -- true")
+	r.RequireExit(cli.ExitHeld, "the minimum hold of an earlier run")
+	require.NotContains(t, r.Stderr.String(), "hang")
+
+	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")
+	script := filepath.Join(s.dir, "cure")
+	clitest.WriteScript(t, script, "#!/bin/sh -e\n"+strings.ReplaceAll(advice, "release", "release --yes"))
+	s.host(script).RequireExit(cli.ExitOK)
+	requireFreeSoon(t, s.ns, "lock:k", "lock:other")
 }

@@ -171,7 +171,7 @@ func TestAForegroundThatOutlastsItsScriptGetsOneTerm(t *testing.T) {
 		j := wrapper{line: "bash", verb: verb}.launch(t, "--grace 15s", "trap : EXIT; $P helper stubborn & $P server stubborn worker")
 		all := j.byRole(3)
 		j.Signal(syscall.SIGTERM)
-		require.Equal(t, "terminated", clitest.Await(t, "TERM", all["server"].said))
+		require.Equal(t, "terminated", clitest.Await(t, "TERM to the foreground", all["server"].said))
 		require.Equal(t, "terminated", clitest.Await(t, "TERM", all["helper"].said))
 		for _, w := range all {
 			requireSpared(t, w)

@@ -209,8 +209,9 @@ func testRefusals(t *testing.T, bin string, nodes []string) {
 	const job = " -- sh -c 'echo ran >>log'"
 	stock, locked := servers.Start(t, 1), servers.Start(t, 3, servers.WithPassword("right"))
 	require.NoError(t, manage.Init(t.Context(), stock.Clients(), "lock:"))
-	stock.Server(0).Client().Set(t.Context(), "lock:hangs", token.New(time.Now().Add(-24*time.Hour), "yesterday"), time.Hour)
+	stock.Server(0).Client().Set(t.Context(), "lock:shortened", token.New(time.Now().Add(-3*time.Second), "earlier"), 20*time.Hour)
 	stock.Server(0).Client().Set(t.Context(), "lock:stays", "x", 0)
+	hangs := token.New(time.Now().Add(-24*time.Hour), "yesterday")
 	evicting := servers.Start(t, 1, servers.WithArgs("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"))
 	replica := servers.Start(t, 1, servers.WithArgs("--replica-read-only", "no", "--replicaof", "127.0.0.1", "0"))
 	wrongPassword := strings.Fields(strings.ReplaceAll(strings.Join(locked.URLs(), " "), "right", "wrong"))
@@ -223,6 +224,10 @@ func testRefusals(t *testing.T, bin string, nodes []string) {
 		{"run --min-hold 1m --wait 5m k", nodes, cli.ExitUsage, "leave out --wait"},
 		{"run A redlock run B", nodes, cli.ExitUsage, "redlock run A B -- "},
 		{"run -n 3 k", nodes, cli.ExitUsage, "--permits 3"},
+		{"run -n=1 k", nodes, cli.ExitUsage, "--permits 1"},
+		{"run -o k", nodes, cli.ExitUsage, "setsid -f nohup"},
+		{"run k", []string{"rediss://" + stock.Server(0).Addr(), " " + locked.Server(0).Addr()}, cli.ExitUsage, "give each node a whole URL"},
+		{"run -E 0 --min-hold 2s shortened", stock.URLs(), cli.ExitHeld, "redlock release --id "},
 		{"run --once 20h k", stock.URLs(), cli.ExitUsage, "servers of " + stock.Server(0).Addr() + ", replicas too, run CONFIG SET appendonly yes"},
 		{"run -E 0 --min-hold 20h hangs", stock.URLs(), cli.ExitHeld, "may hang"},
 		{"run -E 0 -n stays", stock.URLs(), cli.ExitHeld, "redlock inspect"},
@@ -233,6 +238,8 @@ func testRefusals(t *testing.T, bin string, nodes []string) {
 		t.Run(r.line, func(t *testing.T) {
 			t.Parallel()
 			h := newHost(t, bin, r.nodes)
+			// A holder that hangs keeps renewing its key.
+			stock.Server(0).Client().Set(t.Context(), "lock:hangs", hangs, ttl)
 			require.Contains(t, h.run(r.line+job, r.code), r.cure)
 			require.Empty(t, h.log())
 		})

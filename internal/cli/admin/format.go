@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -137,7 +136,7 @@ func describe(h *redlock.Holding, nodes int, guard time.Duration) (lines []strin
 		}
 		lines = append(lines, lockName(h, holder)+" is "+verb+" by "+sentence(holder, answered))
 	}
-	if slices.ContainsFunc(h.Holders, func(who *redlock.Holder) bool { return mayBeHold(who, guard) }) {
+	if slices.ContainsFunc(h.Holders, func(who *redlock.Holder) bool { return cli.MayBeHold(who, guard) }) {
 		lines = append(lines, "its job may be done: --once and --min-hold keep a lock after the job, and the nodes do not show whether it still runs")
 	}
 	for _, holder := range h.Stragglers {
@@ -151,13 +150,6 @@ func describe(h *redlock.Holding, nodes int, guard time.Duration) (lines []strin
 		lines = append(lines, fmt.Sprintf("%s %s, for %s", printable(w.Label), what, age(max(0, time.Since(w.Since)))))
 	}
 	return lines
-}
-
-// mayBeHold returns whether a writer's keys last longer than a TTL, which the guard limits. Nothing
-// tells whether its work has ended: --once stores the whole hold before the job, and token.DoneKey
-// with it.
-func mayBeHold(who *redlock.Holder, guard time.Duration) bool {
-	return !who.Since.IsZero() && !who.Reads && !who.Revoked && who.Left > cmp.Or(guard, cli.DefaultTTL)
 }
 
 // isSemaphore returns whether the nodes show that. Permit 0 alone looks like any lock.

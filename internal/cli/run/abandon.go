@@ -28,7 +28,7 @@ func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) erro
 	case !errors.As(err, &exit), !r.onceGiven:
 	case lock != nil:
 		return cli.Exitf(exit.Code, "%v; the job has not run, but the minimum hold of --once keeps all hosts out for %v. To end it, with the same nodes: %s",
-			exit, r.once, r.releaseCommand(lock))
+			exit, r.once, r.releaseCommand(token.ID(lock.Token()), lock.Resources()))
 	case unreleased != nil && exit.Code != r.heldExit:
 		return cli.Exitf(exit.Code, "%v; the job has not run here, but nodes may have stored the minimum hold of --once: if redlock inspect names this process, "+
 			"use redlock release", exit)
@@ -37,13 +37,13 @@ func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) erro
 }
 
 // releaseCommand returns the shell command that ends the hold of a lock.
-func (r *runner) releaseCommand(lock *redlock.Lock) string {
-	command := "redlock release --id " + token.ID(lock.Token())
+func (r *runner) releaseCommand(id string, keys []string) string {
+	command := "redlock release --id " + id
 	if r.prefix != cli.DefaultPrefix {
 		command += " --prefix " + shellQuote(r.prefix)
 	}
 	var all []string
-	for _, key := range lock.Resources() {
+	for _, key := range keys {
 		all = append(all, command+" -- "+shellQuote(key))
 	}
 	return strings.Join(all, "; ")

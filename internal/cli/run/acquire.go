@@ -23,6 +23,9 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 	lock, err := r.lockKeys(ctx, pool, keys)
 	r.log.EndWait()
 	stop()
+	if errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK && ctx.Err() == nil {
+		return nil, r.skip(pool, keys, holderOf(err))
+	}
 	return lock, r.notAcquired(ctx, err)
 }
 
@@ -41,8 +44,6 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 		return nil
 	case errors.Is(err, redlock.ErrSettings):
 		return cli.Usagef("not acquired: %s", cli.Explain(err))
-	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
-		return r.skip(holderOf(err))
 	case errors.Is(err, redlock.ErrHeld):
 		return cli.Exitf(r.heldExit, "not acquired: %s%s", cli.Explain(err), wayOut(err))
 	case errors.Is(err, redlock.ErrNoQuorum):
@@ -73,9 +74,9 @@ func wayOut(err error) string {
 
 // skip returns the result of -E 0 for a lock that is held. That is a silent 0, or cron would send a
 // mail, unless the holder is no sign that the job is taken care of: an operator has ended its hold,
-// its key never expires, or it should have given the lock up by now. Without a hold or --max-hold,
-// any age may be right.
-func (r *runner) skip(holder *redlock.Holder) error {
+// its key never expires, or it should have given the lock up by now, by this run's flags. Without a
+// hold or --max-hold, any age may be right.
+func (r *runner) skip(pool *redlock.Pool, keys []string, holder *redlock.Holder) error {
 	flag, limit := r.hold()
 	if flag == "" {
 		flag, limit = "--max-hold", r.maxHold
@@ -89,11 +90,29 @@ func (r *runner) skip(holder *redlock.Holder) error {
 	case holder.Revoked:
 		return cli.Exitf(cli.ExitHeld, "the job was skipped, because the lock of an earlier run is not free yet; run it again once it is: %s is %v",
 			reason.Quote(holder.Resource), holder)
+	case holder.Held > limit && cli.MayBeHold(holder, max(r.guard, r.ttl)):
+		return cli.Exitf(cli.ExitHeld, "the job was skipped, because the minimum hold of an earlier run is longer than the %s of %v: %s is %v. "+
+			"If that run has ended, end its hold, with the same nodes: %s",
+			flag, limit, reason.Quote(holder.Resource), holder, r.releaseCommand(idOf(pool, holder), keys))
 	case holder.Held > limit:
-		return cli.Exitf(cli.ExitHeld, "the job was skipped, because an earlier run has outlasted the %s of %v and may hang: %s is %v",
+		return cli.Exitf(cli.ExitHeld, "the job was skipped, because an earlier run has outlasted the %s of %v and may hang, "+
+			"unless its minimum hold is about to end: %s is %v",
 			flag, limit, reason.Quote(holder.Resource), holder)
 	}
 	return &cli.ExitError{}
+}
+
+// idOf asks the nodes for the ID of a holder, which a denial lacks. It returns a placeholder if they
+// do not tell.
+func idOf(pool *redlock.Pool, holder *redlock.Holder) string {
+	if h, _ := pool.Inspect(context.Background(), holder.Resource); h != nil {
+		for _, now := range h.Holders {
+			if now.Since.Equal(holder.Since) {
+				return now.ID
+			}
+		}
+	}
+	return "ID"
 }
 
 // lockKeys calls the pool as --wait and --nonblock say.

@@ -68,7 +68,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.IntVar(&f.permits, "permits", 0, "let up to `N` commands run at once; for one key")
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long the lock outlives a crash; at most --guard")
 	set.DurationVar(&f.grace, "grace", 0, "time to stop before the lock ends (default: a third of the TTL, at most 5s)")
-	singleChild := set.Bool("single-child", true, "signal only the command, not a script's foreground program; with =false, workers too")
+	singleChild := set.Bool("single-child", true, "spare workers from signals; if given, a script's foreground too; =false signals all")
 	waitChildren := set.Bool("wait-children", f.leftoverRule == awaitLeftovers,
 		"wait for processes that the command leaves behind; with =false, end them after one --grace")
 	cli.RegisterBestEffort(set)

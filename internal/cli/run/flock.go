@@ -1,19 +1,22 @@
 package run
 
 import (
+	"cmp"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/lazy"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// People write command lines as for flock, which needs no --, nests, and has more flags. This file
-// tells them what to write instead.
+// People write command lines as for flock, which needs no --, nests, and has more flags, or as for
+// consul lock. This file tells them what to write instead.
 
 var errNoDash = cli.Usagef("put -- between the keys and the command: redlock run KEY... -- COMMAND [ARG...]")
 
@@ -48,15 +51,33 @@ func (f *flags) checkCount(keys []string) error {
 	if !f.nonblock || len(keys) == 1 || len(numbers) != 1 || numbers[0] < 1 || numbers[0] > permit.Most {
 		return nil
 	}
-	return cli.Usagef("-n means --nonblock and takes no number: to let %d commands run at once, give --permits %[1]d. "+
-		"If %[1]d is a key, write --wait 0 for -n", numbers[0])
+	return cli.Usagef(takesNoCount+". If %[1]v is a key, write --wait 0 for -n", numbers[0])
 }
 
-// requireDash has cmd ask for the -- when it stumbles over what is probably a flag of the user's
-// command, as in run k ls -l. line is the whole command line.
-func requireDash(cmd *cobra.Command, line []string) {
+const takesNoCount = "-n means --nonblock and takes no number: to limit the commands that run at once, give --permits %v instead"
+
+var attachedCount = lazy.Regexp(`^--?n=?([1-9]\d{0,8})$`)
+
+// checkAttachedCount is checkCount for -n=3 in a whole command line. pflag takes -n=1 for true.
+func checkAttachedCount(line []string) error {
+	for _, arg := range line {
+		if arg == "--" {
+			break
+		}
+		if parts := attachedCount().FindStringSubmatch(arg); parts != nil {
+			return cli.Usagef(takesNoCount, parts[1])
+		}
+	}
+	return nil
+}
+
+// explainHabits has cmd explain the flags of flock and Consul. It asks for the -- when it stumbles
+// over what is probably a flag of the user's command, as in run k ls -l. line is the whole command
+// line.
+func explainHabits(cmd *cobra.Command, line []string) {
 	// NArg counts the arguments parsed so far.
 	inCommand := func() bool { return cmd.Flags().NArg() > 1 && !slices.Contains(line, "--") }
+	isLikeFlock := cmd.Flag("nonblock") != nil // lead is not
 	cmd.InitDefaultHelpFlag()
 	help := cmd.Flag("help")
 	help.Value = helpValue{help.Value, inCommand}
@@ -64,12 +85,15 @@ func requireDash(cmd *cobra.Command, line []string) {
 		if inCommand() {
 			return errNoDash
 		}
-		// The lead command is not like flock.
-		if flag, instead := insteadOf(err); instead != "" && cmd.Flag("wait") != nil {
-			return cli.Usagef("flock's flag %s does not exist here: %s", flag, instead)
+		usual := cmd.Parent().FlagErrorFunc()(cmd, err)
+		if !isLikeFlock {
+			return usual
 		}
-		return cmd.Parent().FlagErrorFunc()(cmd, err)
+		return cmp.Or(checkAttachedCount(line), explainFlocksFlag(err), usual)
 	})
+	if isLikeFlock {
+		cmd.Args = cobra.MatchAll(cmd.Args, func(*cobra.Command, []string) error { return checkAttachedCount(line) })
+	}
 }
 
 // helpValue refuses a -h that belongs to the user's command. Otherwise run k df -h would run
@@ -86,25 +110,35 @@ func (h helpValue) Set(text string) error {
 	return h.Value.Set(text)
 }
 
-// insteadOf returns the flag that an error is about, and what replaces it if it is one of flock's.
-func insteadOf(err error) (flag, instead string) {
-	switch flag = cli.UnknownFlag(err); flag {
+// flocksLetters matches the rest of an argument with flock's short flags. Consul's flags have one
+// dash, too, and the e of its -shell is not flock's.
+var flocksLetters = lazy.Regexp(`^[sxenuoF]*(c|[wE][\d.]*)?$`)
+
+// explainFlocksFlag says what replaces an unknown flag; nil if it is none of flock's.
+func explainFlocksFlag(err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); !ok || !flocksLetters().MatchString(unknown.GetSpecifiedShortnames()) {
+		return nil
+	}
+	var instead string
+	switch cli.UnknownFlag(err) {
 	case "-x", "-e", "--exclusive":
 		instead = "leave it out, because a lock is exclusive unless you give -s"
 	case "--timeout":
-		instead = "give --wait (-w) to limit the wait for the lock, or --max-hold to limit the command"
+		instead = "give --wait (-w) to limit the wait, and -E 1 for flock's exit code. --max-hold limits the command"
 	case "--nb", "--nonblocking":
-		instead = "give -n or --nonblock"
+		instead = "give -n or --nonblock, and -E 1 for flock's exit code"
 	case "-c", "--command":
-		instead = "write redlock run KEY -- sh -c 'COMMAND'"
+		instead = "write redlock run KEY -- sh -c 'COMMAND', or name your $SHELL, which flock uses, instead of sh"
 	case "-u", "--unlock":
-		instead = "run releases the lock when the command ends"
+		instead = "the lock lasts until the job has ended, so run only the part that needs the lock under redlock"
 	case "-o", "--close":
-		instead = "leave it out, because the command inherits no descriptor of the lock"
+		instead = "leave it out, and start what must not keep the lock with setsid -f nohup PROGRAM >>LOG 2>&1"
 	case "-F", "--no-fork":
-		instead = "leave it out, because redlock has to stay and renew the lock"
+		instead = "leave it out, because redlock has to stay and renew the lock; it passes signals on"
 	case "--verbose":
 		instead = "leave it out; on a terminal, run shows what it waits for"
+	default:
+		return nil
 	}
-	return flag, instead
+	return cli.Usagef("flock's flag %s does not exist here: %s", cli.UnknownFlag(err), instead)
 }

@@ -27,7 +27,7 @@ func CommandsWith(opts ...redlock.Option) cli.Group {
 	return func(s cli.Streams) []*cobra.Command {
 		commands := []*cobra.Command{newRun(s.Log, opts), newLead(s.Log, opts)}
 		for _, cmd := range commands {
-			requireDash(cmd, s.Args)
+			explainHabits(cmd, s.Args)
 		}
 		return commands
 	}
