@@ -33,7 +33,7 @@ var stockMutants = []mutant{
 		one("internal/voters/inspection.go", "cfg.Mode() == BestEffort && got.server.Misuse == serverinfo.WritableReplica", "false"),
 		check{locktest, "TestWithBestEffortAWritableReplicaHasNoVote", "a writable replica votes"}},
 	{"WithOnce needs no AOF",
-		one("quorum.go", "if spec.Once {", "if false {"),
+		one("quorum.go", "p.voters.CheckOnce(); err != nil", "p.voters.CheckOnce(); false"),
 		check{locktest, "TestWithOnceNeedsAMajorityThatKeepsItsKeys", "whether the job was refused"}},
 	{"under Sentinel, a replica replaces the AOF",
 		one("internal/voters/persistence.go", "&& cfg.UnderSentinel[i] {", "&& false {"),

@@ -96,6 +96,16 @@ func TestThePoolsFirstCallWithOnceAwaitsTheAnswerToConfig(t *testing.T) {
 	})
 }
 
+func TestANewPoolAwaitsTheNodeThatDecidesOnWithOnce(t *testing.T) {
+	inBubbles(t, map[string]int{"one lacks the AOF": 1, "two do": 2}, func(t *testing.T, _ string, lacking int) {
+		ps := NewPeers(t, 3)
+		ps[3-lacking:].each(withoutAOF)
+		ps[3-lacking+1:].lag(50 * time.Millisecond)
+		err := testPool(t, ps).Do(bg, "job", doNothing, WithOnce(time.Hour))
+		require.Equal(t, lacking == 2, err != nil, "whether the job was refused: %v", err)
+	})
+}
+
 func TestUnderSentinelAReplicaDoesNotReplaceTheAOF(t *testing.T) {
 	inBubbles(t, map[string]string{"plain": accepted, "failover": turnOnAOF, "our failover": turnOnAOF, "Sentinel URL": turnOnAOF}, func(t *testing.T, kind, cure string) {
 		ps := NewPeers(t, 2)

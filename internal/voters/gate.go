@@ -182,9 +182,9 @@ func (g *Gate) shutIfUnsure() {
 
 // mayOpenLocked returns whether an acquire need not wait: a quorum votes, or a quorum has to sit
 // out a restart delay, or the state of every node is known. But an acquire that would fail waits
-// while nodes are recovering.
+// while nodes are recovering, and any acquire while it is unknown whether WithOnce is refused.
 //
-// So does any acquire while our vote is on its way to a node that redlock init has just cleared. A
+// It also waits while our vote is on its way to a node that redlock init has just cleared. A
 // client with other settings may get there first, and have a quorum of its own list that need not
 // overlap with ours. We learn of that client only when our write fails, so no lock is taken until
 // that write is answered (rule 3, see settings_quarantine.go).
@@ -198,8 +198,7 @@ func (g *Gate) mayOpenLocked() bool {
 	if (vote < g.cfg.Need || g.settings.quarantine() > 0) && g.isRecoveringLocked() {
 		return false
 	}
-	unasked := g.table.unaskedVotesLocked() // see ExpectOnce
-	return vote-unasked >= g.cfg.Need || wait >= g.cfg.Need || open+unasked == 0
+	return (vote >= g.cfg.Need || wait >= g.cfg.Need || open == 0) && !g.table.awaitsPersistenceLocked()
 }
 
 // awaitRecovery returns when no node is recovering, or when enough is closed. A node that is

@@ -3,7 +3,6 @@ package voters
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/reason"
@@ -54,15 +53,16 @@ func (p persistence) hasQuestion() bool { return p.noAOF && p.config == configUn
 
 // askForConfig returns configUnasked if the connection breaks. A server counts the arguments of a
 // command before it checks the ACL, so a bare CONFIG needs no permission, and is not in ACL LOG.
+// Any answer that does not deny the command itself shows that the server has it.
 func askForConfig(c Exchanger) configCommand {
 	bare := redis.NewCmd(context.Background(), "config")
 	switch {
 	case !c.ExchangeBlocking(0, bare):
 		return configUnasked
-	case bare.Err() != nil && strings.Contains(bare.Err().Error(), "wrong number of arguments"):
-		return configPresent
+	case reason.IsForbidden(bare.Err()):
+		return configMissing
 	}
-	return configMissing
+	return configPresent
 }
 
 // cure says what gives servers the persistence that WithOnce needs.
@@ -76,7 +76,7 @@ func (c configCommand) cure() string {
 }
 
 // ExpectOnce says that a call has WithOnce. From then on, servers without the AOF are asked for
-// CONFIG, and acquires wait for the answers of a quorum. Other pools never ask, because a server
+// CONFIG, and acquires wait for the answers that decide. Other pools never ask, because a server
 // counts that request as an error.
 func (vs *Voters) ExpectOnce() {
 	vs.firstOnce.Do(func() {
@@ -86,14 +86,22 @@ func (vs *Voters) ExpectOnce() {
 	})
 }
 
-// unaskedVotesLocked counts the nodes that vote, and whose answer to CONFIG is awaited.
-func (t *nodeTable) unaskedVotesLocked() (count int) {
-	for i := range t.nodes {
-		if n := &t.nodes[i]; n.state == voting && !n.reconnecting && n.persistence.hasQuestion() && t.expectsOnce.Load() {
-			count++
-		}
+// awaitsPersistenceLocked returns whether the result of CheckOnce depends on nodes that are about to
+// answer.
+func (t *nodeTable) awaitsPersistenceLocked() bool {
+	if !t.expectsOnce.Load() {
+		return false
 	}
-	return count
+	isRefused := func(ifUnknown bool) bool {
+		return t.cfg.forgetfulMajority(func(i int) bool {
+			n := &t.nodes[i]
+			if n.state == unseen || n.state != away && n.persistence.hasQuestion() {
+				return ifUnknown
+			}
+			return n.persistence.forgetsHolds()
+		}) != nil
+	}
+	return isRefused(true) != isRefused(false)
 }
 
 // checkConfig is the step that asks the server for CONFIG, if that is due. It returns false if the
