@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,7 +48,11 @@ func (j wrappedJob) requireStop(steps ...*probe) {
 // requireCleanedUp is for a job that has ended.
 func (j wrappedJob) requireCleanedUp() {
 	notCalled(j.t, j.probes)
-	require.Contains(j.t, clitest.ReadFile(j.t, filepath.Join(filepath.Dir(j.path), "log")), "cleaned")
+	require.Contains(j.t, j.file("log"), "cleaned")
+}
+
+func (j wrappedJob) file(name string) string {
+	return clitest.ReadFile(j.t, filepath.Join(filepath.Dir(j.path), name))
 }
 
 func TestTermStopsAScriptWithATrap(t *testing.T) {
@@ -58,6 +63,7 @@ func TestTermStopsAScriptWithATrap(t *testing.T) {
 			"($P step stubborn; $P second)",
 			"$P step stubborn | $P filter stubborn",
 			"timeout 60 $P step stubborn",
+			"echo stubborn | env xargs $P step",
 			shell.line + ` -c '$P step stubborn; $P second'`,
 			shell.line + ` -c 'trap "exit 143" TERM; $P step stubborn; $P second'`,
 		} {
@@ -202,6 +208,63 @@ func TestWithSingleChildAScriptFinishesItsStep(t *testing.T) {
 	step := j.next()
 	j.Signal(syscall.SIGTERM)
 	require.Never(t, func() bool { return len(step.said) > 0 }, time.Second, 10*time.Millisecond, "the step was signalled")
+	step.exit(0)
+	j.RequireExit(3)
+}
+
+// In a loop with redirected input, bash gives a background process no /dev/null.
+func TestTheWorkersOfALoopFinish(t *testing.T) {
+	t.Parallel()
+	for _, start := range []string{"work $role", "(cd /; exec $P $role stubborn)"} {
+		j := wrapper{line: "bash"}.launch(t, "", `work() { $P $1 stubborn; exit; }; trap '$P trap; wait; exit 3' TERM
+			printf 'a\nb\n' >list; while read role; do `+start+" & done <list; wait")
+		workers := j.byRole(2)
+		j.Signal(syscall.SIGTERM)
+		j.next().exit(0)
+		for _, w := range workers {
+			requireSpared(t, w)
+			w.exit(0)
+		}
+		j.RequireExit(3)
+	}
+}
+
+func TestASecondTermSparesTheCleanUp(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "dash"}.launch(t, "", "trap 'trap : TERM; $P cleanup stubborn; exit 3' TERM; $P step")
+	j.next()
+	j.Signal(syscall.SIGTERM)
+	cleanUp := j.next()
+	time.Sleep(time.Second) // or it counts as the same TERM
+	j.Signal(syscall.SIGTERM)
+	require.Never(t, func() bool { return len(cleanUp.said) > 0 }, time.Second, 10*time.Millisecond, "the clean-up was signalled")
+	cleanUp.exit(0)
+	j.RequireExit(3)
+}
+
+// tee passes the step's last words on, and yet must not end the pipeline with a success.
+func TestAStepKeepsItsFilterWhileItStops(t *testing.T) {
+	forShells(t, func(t *testing.T, shell wrapper) {
+		j := shell.launch(t, "", twoSteps(`sh -c 'trap "echo stopping; echo stopped >>log; exit 1" TERM; $P step stubborn' | tee out`))
+		step := j.next()
+		j.Signal(syscall.SIGTERM)
+		j.requireStop(step)
+		j.RequireExit(byTerm)
+		j.requireCleanedUp()
+		require.Contains(t, j.file("log"), "stopped")
+		require.Contains(timing.Sensitive(t), j.file("out"), "stopping")
+	})
+}
+
+// timeout signals its whole group, and exits with its child.
+func TestWhatTimeoutLeavesBehindGetsNoFurtherTerm(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "dash"}.launch(t, "--grace 15s", "trap 'exit 3' TERM; $P helper & timeout 60 sh -c '$P step stubborn; exit'")
+	helper, step := j.pair("helper")
+	j.Signal(syscall.SIGTERM)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", step.said))
+	clitest.Await(t, "the end of the leftovers", helper.death)
+	requireSpared(t, step)
 	step.exit(0)
 	j.RequireExit(3)
 }

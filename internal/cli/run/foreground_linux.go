@@ -2,12 +2,8 @@ package run
 
 import (
 	"cmp"
-	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,12 +28,8 @@ func (j *job) findForeground() (terminate func() error) {
 	}
 	return func() (err error) {
 		for _, p := range found {
-			j.termed = append(j.termed, p.process)
-			if p.su != (process{}) {
-				p.su.awaitRelay()
-			} else {
-				err = cmp.Or(err, p.signal(unix.SIGTERM))
-			}
+			j.termed = append(append(j.termed, p.process), p.relaysTo()...)
+			err = cmp.Or(err, p.terminate())
 		}
 		return err
 	}
@@ -45,90 +37,92 @@ func (j *job) findForeground() (terminate func() error) {
 
 // foregroundProcess is a process that has to end before a trap can run.
 type foregroundProcess struct {
-	process
-	su process // its parent, if that passes TERM on
+	procStat
+	su      process   // its parent, if that passes TERM on
+	writers []process // of a filter in a pipeline: the programs before it that handle TERM
 }
 
-// foregroundOf returns the foreground of p, through further shells, and each shell before its own.
-// underTrap says that p is in the foreground of a shell with a trap.
+// foregroundOf returns the foreground of p, through further shells, and each parent before its
+// children. underTrap says that p is in the foreground of a shell with a trap.
 func foregroundOf(p procStat, underTrap bool) (found []foregroundProcess) {
-	// bash also catches TERM for a trap on EXIT.
-	isScript := p.shell() != "" && (p.catches(unix.SIGTERM) || underTrap && !p.ignores(unix.SIGTERM))
-	if !isScript && !p.isSu() {
-		return nil
-	}
-	// The end of a pipeline comes first. Otherwise it could see the end of its input and succeed, and
-	// the script would take a part of the data for all.
-	for _, pid := range slices.Backward(readChildren(p.pid)) {
-		switch child, ok := readStat(pid); {
-		case !ok || child.zombie:
-		case isScript && child.isInForegroundOf(p):
-			found = append(found, foregroundProcess{process: child.process})
-			found = append(found, foregroundOf(child, true)...)
-		case !isScript && child.shell() != "":
-			if steps := foregroundOf(child, underTrap); steps != nil {
-				found = append(append(found, foregroundProcess{child.process, p.process}), steps...)
+	diesOfTerm := underTrap && !p.catches(unix.SIGTERM) && !p.ignores(unix.SIGTERM)
+	switch {
+	case p.shell() != "" && (p.catches(unix.SIGTERM) || diesOfTerm): // bash catches it for EXIT, too
+		return pipelineOf(p.foregroundChildren())
+	case p.isSu():
+		for _, child := range p.children() {
+			if steps := foregroundOf(child, underTrap); child.shell() != "" && steps != nil {
+				found = append(append(found, foregroundProcess{procStat: child, su: p.process}), steps...)
+			}
+		}
+	case diesOfTerm: // as xargs and flock do, whose work would go on beside the clean-up
+		for _, child := range p.children() {
+			if child.session == p.session {
+				found = append(append(found, foregroundProcess{procStat: child}), foregroundOf(child, true)...)
 			}
 		}
 	}
 	return found
 }
 
-// shell returns one of shells, or "" if p is no shell. The name of a script's process is the
-// script's own, but its first argument is the interpreter.
-func (p process) shell() string {
-	for arg := range strings.SplitSeq(readProc(fmt.Sprintf("/proc/%d/cmdline", p.pid)), "\x00") {
-		// A login shell has a - in front.
-		if name := strings.TrimPrefix(filepath.Base(arg), "-"); slices.Contains(shells, name) {
-			return name
-		} else if name != "busybox" {
-			break
+// pipelineOf returns the stages of a pipeline, each with its foreground. The last stage comes first.
+// Otherwise it could see the end of its input and succeed, and the script would take a part of the
+// data for all.
+func pipelineOf(stages []procStat) (found []foregroundProcess) {
+	var writers []process
+	for _, stage := range stages {
+		all := append([]foregroundProcess{{procStat: stage}}, foregroundOf(stage, true)...)
+		if len(all) == 1 && !stage.catches(unix.SIGTERM) && stage.hasPipe(unix.Stdin) {
+			all[0].writers = writers
+		}
+		for _, p := range all {
+			if p.catches(unix.SIGTERM) {
+				writers = append(writers, p.process)
+			}
+		}
+		found = append(all, found...)
+	}
+	return found
+}
+
+// relaysTo returns the processes to which p will pass TERM on, although they may outlast it. timeout
+// signals its whole group.
+func (p procStat) relaysTo() (reached []process) {
+	if p.program != "timeout" {
+		return nil
+	}
+	for _, pid := range descendants(p.pid, readChildren) {
+		if group, _ := unix.Getpgid(pid); group == p.pid {
+			reached = append(reached, findProcess(pid))
 		}
 	}
-	return ""
+	return reached
 }
 
-// isInForegroundOf returns whether a shell is sure to wait for its child p. See background_linux.go
-// for the traces of &.
-func (p procStat) isInForegroundOf(shell procStat) bool {
-	ownGroup, _ := unix.Getpgid(p.pid)
-	shellsGroup, _ := unix.Getpgid(shell.pid)
-	switch {
-	case p.ignores(unix.SIGINT) && !shell.ignores(unix.SIGINT), p.ignores(unix.SIGQUIT) && p.shell() == "":
-		return false
-	case ownGroup != shellsGroup && p.session == shell.session && p.program != "timeout":
-		return false // after set -m, & leaves no trace
-	case p.readsOutputOf(shell.process):
-		return false // the clean-up would die of a broken pipe
-	case shell.shell() == "zsh": // its & leaves stdin as it is
-		return !p.catches(unix.SIGINT)
-	case p.catches(unix.SIGINT), shell.ignores(unix.SIGQUIT):
-		// Either p has undone the traces in its signals, as servers do, or its shell is bash, which
-		// undoes them in a subshell. We may not look at the stdin of another user's process.
-		mode := p.accessMode(unix.Stdin)
-		reopened := p.hasOpen(unix.Stdin, os.DevNull) && mode != shell.accessMode(unix.Stdin)
-		_, err := os.Stat(p.descriptor(unix.Stdin))
-		return err == nil && !reopened && !p.hasOwnNullStdin(shell)
+// terminate sees to it that p gets TERM.
+//
+// A filter such as tee gets it only after its writers have stopped, or their last words would kill
+// them with a broken pipe. We keep its input open until then, so that it cannot end with a success.
+// That goroutine ends soon after the job, at the latest.
+func (p foregroundProcess) terminate() error {
+	if p.su != (process{}) {
+		p.su.awaitRelay()
+		return nil
 	}
-	return true
-}
-
-// readsOutputOf returns whether a shell writes to p's stdin, as after exec > >(tee log).
-func (p process) readsOutputOf(shell process) bool {
-	const writeOnly = 0o200
-	return slices.ContainsFunc(numberedEntries(fmt.Sprintf("/proc/%d/fd", shell.pid)), func(fd int) bool {
-		return shell.accessMode(fd) == writeOnly && shell.hasOpen(fd, p.descriptor(unix.Stdin)) && !shell.hasOpen(fd, os.DevNull)
-	})
-}
-
-// accessMode returns whether a descriptor of p is open for reading and for writing, as a file's
-// permissions for its owner.
-func (p process) accessMode(fd int) fs.FileMode {
-	link, err := os.Lstat(p.descriptor(fd))
-	if err != nil {
-		return 0
+	if p.writers != nil {
+		if input, err := os.OpenFile(p.descriptor(unix.Stdin), os.O_WRONLY|unix.O_NONBLOCK, 0); err == nil {
+			go func() {
+				defer input.Close()
+				for slices.ContainsFunc(p.writers, process.runs) {
+					time.Sleep(jobInterval)
+				}
+				time.Sleep(lastWords)
+				_ = p.signal(unix.SIGTERM)
+			}()
+			return nil
+		}
 	}
-	return link.Mode() & 0o600
+	return p.signal(unix.SIGTERM)
 }
 
 // maxRelay is how long su may take to pass a signal on.
@@ -148,7 +142,7 @@ func (p process) awaitRelay() {
 func (j *job) terminateOrphans() (err error) {
 	members := j.members() // first, or a child that is started meanwhile would not be spared
 	spared := map[int]bool{}
-	j.termed = slices.DeleteFunc(j.termed, func(p process) bool { now, _ := readStat(p.pid); return now.process != p })
+	j.termed = slices.DeleteFunc(j.termed, func(p process) bool { return !p.runs() })
 	for _, p := range j.termed {
 		if !spared[p.pid] {
 			for _, pid := range append(descendants(p.pid, readChildren), p.pid) {

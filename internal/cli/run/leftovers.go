@@ -113,7 +113,9 @@ func (s *supervisor) terminateLeftovers(why string) {
 	switch s.termed {
 	case reachJob:
 		return
-	case reachForeground, reachGroup:
+	case reachForeground:
+		what = fmt.Sprintf("TERM, except to a program that is stopping, and KILL in %v", s.grace.Round(time.Millisecond))
+	case reachGroup:
 		what = fmt.Sprintf("KILL in %v", s.grace.Round(time.Millisecond))
 	}
 	s.log.Printf("the command has exited and left processes behind: %s to %s, because %s",

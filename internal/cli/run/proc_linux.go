@@ -114,15 +114,33 @@ type procStat struct {
 	zombie          bool // all its threads have exited
 	stopped         bool // by a signal
 	sleeping        bool
+	onlyForked      bool // it has not called exec, like a subshell
 	program         string
 	ignored, caught uint64 // signal n has bit n-1
 }
 
 func (p procStat) isSu() bool { return isSu(p.program) }
 
+// children returns those that run, in the order of their start.
+func (p process) children() (found []procStat) {
+	for _, pid := range readChildren(p.pid) {
+		if child, ok := readStat(pid); ok && !child.zombie {
+			found = append(found, child)
+		}
+	}
+	return found
+}
+
+func (p process) runs() bool {
+	now, _ := readStat(p.pid)
+	return now.process == p && !now.zombie
+}
+
+const pfForkNoExec = 0x40
+
 func readStat(pid int) (procStat, bool) {
 	// The fields are counted from behind the name, which may have any character.
-	const state, ppid, session, threads, starttime, sigignore, sigcatch = 0, 1, 3, 17, 19, 30, 31
+	const state, ppid, session, flags, threads, starttime, sigignore, sigcatch = 0, 1, 3, 6, 17, 19, 30, 31
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	nameEnd := bytes.LastIndexByte(text, ')')
 	fields := strings.Fields(string(text[nameEnd+1:]))
@@ -135,6 +153,8 @@ func readStat(pid int) (procStat, bool) {
 	stat.program = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
 	stat.parent, _ = strconv.Atoi(fields[ppid])
 	stat.session, _ = strconv.Atoi(fields[session])
+	flagBits, _ := strconv.ParseUint(fields[flags], 10, 64)
+	stat.onlyForked = flagBits&pfForkNoExec != 0
 	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)
 	stat.ignored, _ = strconv.ParseUint(fields[sigignore], 10, 64)
 	stat.caught, _ = strconv.ParseUint(fields[sigcatch], 10, 64)

@@ -218,8 +218,8 @@ func (s *supervisor) terminate(left time.Duration) {
 	if !s.routing.isDirect(syscall.SIGTERM) {
 		s.terminateJob()
 	} else if s.termed == reachNone {
-		s.termed = reachCommand
 		s.reportSignalError(s.withForeground(s.child.terminateCommand))
+		s.termed = max(s.termed, reachCommand)
 	}
 	signalled() // soon, or it finds the su of a clean-up
 	s.stalls.noteTerm()
@@ -227,10 +227,10 @@ func (s *supervisor) terminate(left time.Duration) {
 }
 
 // withForeground calls terminateCommand. If the command is a script with a trap, it then sends TERM
-// to the programs in its foreground.
+// to the programs in its foreground. Only the first TERM does, for a later one would hit the clean-up.
 func (s *supervisor) withForeground(terminateCommand func() error) error {
 	var terminateForeground func() error
-	if s.routing.direct == allButInterrupt && s.stage == commandRuns {
+	if s.routing.direct == allButInterrupt && s.stage == commandRuns && s.termed == reachNone {
 		terminateForeground = s.child.findForeground()
 	}
 	if err := terminateCommand(); err != nil || terminateForeground == nil {
