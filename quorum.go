@@ -57,10 +57,10 @@ func (q Quorum) of(n int) (int, error) {
 // attempt's first round, or nil if no node was asked. Closing stop fails the attempt with
 // ErrClosed.
 func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct{}) (*lease.Acquisition, *lease.Round, error) {
-	if spec.Once {
-		p.voters.ExpectOnce()
-	}
 	p.nodes.Connect(ctx, stop)
+	if spec.Once {
+		p.voters.AwaitPersistence(ctx, stop)
+	}
 	if err := p.checkMayAcquire(spec); err != nil {
 		return nil, nil, err
 	}

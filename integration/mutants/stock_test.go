@@ -42,6 +42,6 @@ var stockMutants = []mutant{
 		one("internal/voters/persistence.go", "(p.config == configPresent || !p.replicated)", "!p.replicated"),
 		check{locktest, "TestWithOnceNeedsAMajorityThatKeepsItsKeys", "whether the job was refused"}},
 	{"the first call with WithOnce does not wait for the answer to CONFIG",
-		one("internal/voters/persistence.go", "vs.Gate.shutIfUnsure()", ""),
+		one("internal/voters/persistence.go", "if changed == nil {", "if true {"),
 		check{locktest, "TestThePoolsFirstCallWithOnceAwaitsTheAnswerToConfig", "the job ran before the answer"}},
 }

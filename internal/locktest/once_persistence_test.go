@@ -96,13 +96,21 @@ func TestThePoolsFirstCallWithOnceAwaitsTheAnswerToConfig(t *testing.T) {
 	})
 }
 
-func TestANewPoolAwaitsTheNodeThatDecidesOnWithOnce(t *testing.T) {
-	inBubbles(t, map[string]int{"one lacks the AOF": 1, "two do": 2}, func(t *testing.T, _ string, lacking int) {
+// The first node has the AOF, and the second lacks it.
+func TestANewPoolBrieflyAwaitsTheNodeThatDecidesOnWithOnce(t *testing.T) {
+	inBubbles(t, map[string]func(*peer.Faulty){
+		"it has the AOF": func(*peer.Faulty) {},
+		"it lacks it":    withoutAOF,
+		"it hangs":       func(x *peer.Faulty) { x.SetBlackHole(true) },
+	}, func(t *testing.T, name string, third func(*peer.Faulty)) {
 		ps := NewPeers(t, 3)
-		ps[3-lacking:].each(withoutAOF)
-		ps[3-lacking+1:].lag(50 * time.Millisecond)
-		err := testPool(t, ps).Do(bg, "job", doNothing, WithOnce(time.Hour))
-		require.Equal(t, lacking == 2, err != nil, "whether the job was refused: %v", err)
+		withoutAOF(ps[1])
+		third(ps[2])
+		ps[2:].lag(20 * time.Millisecond)
+		began := time.Now()
+		_, err := testPool(t, ps).TryLock(bg, "job", WithOnce(time.Hour))
+		require.Equal(t, name == "it lacks it", err != nil, "whether the job was refused: %v", err)
+		require.Less(t, time.Since(began), time.Second)
 	})
 }
 

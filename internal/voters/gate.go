@@ -150,6 +150,10 @@ func (g *Gate) update(i int, change func(*nodeEntry)) {
 	if concernsOthers {
 		g.table.version.Add(1)
 	}
+	if g.table.changed != nil {
+		close(g.table.changed)
+		g.table.changed = nil
+	}
 	opens := !g.isOpen.Load() && g.mayOpenLocked()
 	g.table.mu.Unlock()
 	if opens {
@@ -182,9 +186,9 @@ func (g *Gate) shutIfUnsure() {
 
 // mayOpenLocked returns whether an acquire need not wait: a quorum votes, or a quorum has to sit
 // out a restart delay, or the state of every node is known. But an acquire that would fail waits
-// while nodes are recovering, and any acquire while it is unknown whether WithOnce is refused.
+// while nodes are recovering.
 //
-// It also waits while our vote is on its way to a node that redlock init has just cleared. A
+// So does any acquire while our vote is on its way to a node that redlock init has just cleared. A
 // client with other settings may get there first, and have a quorum of its own list that need not
 // overlap with ours. We learn of that client only when our write fails, so no lock is taken until
 // that write is answered (rule 3, see settings_quarantine.go).
@@ -198,7 +202,7 @@ func (g *Gate) mayOpenLocked() bool {
 	if (vote < g.cfg.Need || g.settings.quarantine() > 0) && g.isRecoveringLocked() {
 		return false
 	}
-	return (vote >= g.cfg.Need || wait >= g.cfg.Need || open == 0) && !g.table.awaitsPersistenceLocked()
+	return vote >= g.cfg.Need || wait >= g.cfg.Need || open == 0
 }
 
 // awaitRecovery returns when no node is recovering, or when enough is closed. A node that is

@@ -3,6 +3,7 @@ package voters
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/reason"
@@ -75,33 +76,55 @@ func (c configCommand) cure() string {
 	return "replicas too, run CONFIG SET appendonly yes, then add that setting to their configuration"
 }
 
-// ExpectOnce says that a call has WithOnce. From then on, servers without the AOF are asked for
-// CONFIG, and acquires wait for the answers that decide. Other pools never ask, because a server
-// counts that request as an error.
-func (vs *Voters) ExpectOnce() {
-	vs.firstOnce.Do(func() {
-		vs.table.expectsOnce.Store(true)
-		vs.Gate.shutIfUnsure()
+// AwaitPersistence waits for the nodes on which the result of CheckOnce depends: a node timeout for
+// one that is still connecting, and longer for an answer to CONFIG. It also ends with ctx or stop.
+//
+// Servers are only asked from the first call on, because they count that request as an error.
+func (vs *Voters) AwaitPersistence(ctx context.Context, stop <-chan struct{}) {
+	if !vs.table.expectsOnce.Swap(true) {
 		vs.table.wake()
-	})
+	}
+	connecting, answering := time.After(vs.cfg.BaseTimeout), time.After(vs.cfg.ReplyTimeout)
+	for {
+		changed := vs.table.watchPersistence(connecting != nil)
+		if changed == nil {
+			return
+		}
+		select {
+		case <-changed:
+		case <-connecting:
+			connecting = nil
+		case <-answering:
+			return
+		case <-ctx.Done():
+			return
+		case <-stop:
+			return
+		}
+	}
 }
 
-// awaitsPersistenceLocked returns whether the result of CheckOnce depends on nodes that are about to
-// answer.
-func (t *nodeTable) awaitsPersistenceLocked() bool {
-	if !t.expectsOnce.Load() {
-		return false
-	}
+// watchPersistence returns a channel that the table's next update closes; nil if no outstanding
+// answer could change the result of CheckOnce. withUnseen includes the nodes that are connecting.
+func (t *nodeTable) watchPersistence(withUnseen bool) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	isRefused := func(ifUnknown bool) bool {
 		return t.cfg.forgetfulMajority(func(i int) bool {
 			n := &t.nodes[i]
-			if n.state == unseen || n.state != away && n.persistence.hasQuestion() {
+			if n.state != away && n.persistence.hasQuestion() || n.state == unseen && withUnseen {
 				return ifUnknown
 			}
 			return n.persistence.forgetsHolds()
 		}) != nil
 	}
-	return isRefused(true) != isRefused(false)
+	if isRefused(true) == isRefused(false) {
+		return nil
+	}
+	if t.changed == nil {
+		t.changed = make(chan struct{})
+	}
+	return t.changed
 }
 
 // checkConfig is the step that asks the server for CONFIG, if that is due. It returns false if the

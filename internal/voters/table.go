@@ -20,10 +20,11 @@ import (
 type nodeTable struct {
 	cfg         *config
 	version     atomic.Uint64 // rises with every change that each node has to look at
-	expectsOnce atomic.Bool   // see Voters.ExpectOnce
+	expectsOnce atomic.Bool   // see Voters.AwaitPersistence
 
-	mu    sync.Mutex // guards nodes, and the parts of the pool that decide by them
-	nodes []nodeEntry
+	mu      sync.Mutex // guards nodes, and the parts of the pool that decide by them
+	nodes   []nodeEntry
+	changed chan struct{} // is closed by the next update; nil if nobody waits for that
 }
 
 // nodeEntry is what the whole pool knows about a node.

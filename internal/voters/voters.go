@@ -1,7 +1,6 @@
 package voters
 
 import (
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -33,8 +32,6 @@ type Voters struct {
 	failbacks *failbackDetector
 	explainer *voteExplainer
 	times     *timeCollector
-
-	firstOnce sync.Once // see ExpectOnce
 }
 
 // New makes the voters of a pool. It starts no goroutine: each node's own goroutine drives its
