@@ -82,6 +82,18 @@ func TestTermStopsAScriptWithATrap(t *testing.T) {
 	})
 }
 
+func TestTermStopsAStepThatReadsAProcessSubstitution(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"while read x; do $P step stubborn; done < <(echo x; sleep 60; :)", `$P step stubborn 3< <(sleep 60)`} {
+		j := wrapper{line: "bash"}.launch(t, "", twoSteps(step))
+		first := j.next()
+		j.Signal(syscall.SIGTERM)
+		j.requireStop(first)
+		j.RequireExit(byTerm)
+		j.requireCleanedUp()
+	}
+}
+
 func TestAScriptCleansUpBeforeItsLockEnds(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
 		j := wrapper{line: "bash", verb: verb}.launch(t, "--ttl 20s --grace 10s", twoSteps("$P step stubborn"))
@@ -215,9 +227,9 @@ func TestWithSingleChildAScriptFinishesItsStep(t *testing.T) {
 // In a loop with redirected input, bash gives a background process no /dev/null.
 func TestTheWorkersOfALoopFinish(t *testing.T) {
 	t.Parallel()
-	for _, start := range []string{"work $role", "(cd /; exec $P $role stubborn)"} {
-		j := wrapper{line: "bash"}.launch(t, "", `work() { $P $1 stubborn; exit; }; trap '$P trap; wait; exit 3' TERM
-			printf 'a\nb\n' >list; while read role; do `+start+" & done <list; wait")
+	for _, start := range []string{"work $role", "(cd /; exec $P $role stubborn)", "(exec $P $role stubborn) 2>&1"} {
+		j := wrapper{line: "bash"}.launch(t, "", `exec > >(cat); work() { $P $1 stubborn; exit; }; trap '$P trap; wait $(jobs -p); exit 3' TERM
+			printf 'a\nb\n' >list; while read role; do `+start+" & done <list; wait $(jobs -p)")
 		workers := j.byRole(2)
 		j.Signal(syscall.SIGTERM)
 		j.next().exit(0)
@@ -242,18 +254,43 @@ func TestASecondTermSparesTheCleanUp(t *testing.T) {
 	j.RequireExit(3)
 }
 
-// tee passes the step's last words on, and yet must not end the pipeline with a success.
+// A filter passes the step's last words on, and yet must not end the pipeline with a success.
 func TestAStepKeepsItsFilterWhileItStops(t *testing.T) {
 	forShells(t, func(t *testing.T, shell wrapper) {
-		j := shell.launch(t, "", twoSteps(`sh -c 'trap "echo stopping; echo stopped >>log; exit 1" TERM; $P step stubborn' | tee out`))
-		step := j.next()
-		j.Signal(syscall.SIGTERM)
-		j.requireStop(step)
-		j.RequireExit(byTerm)
-		j.requireCleanedUp()
-		require.Contains(t, j.file("log"), "stopped")
-		require.Contains(timing.Sensitive(t), j.file("out"), "stopping")
+		for _, filter := range []string{"tee out", `while read line; do echo "$line"; done >out`, "{ tee out; exit; }"} {
+			j := shell.launch(t, "", twoSteps(`sh -c 'trap "echo stopping; echo stopped >>log; exit 1" TERM; $P step stubborn' | `+filter))
+			step := j.next()
+			j.Signal(syscall.SIGTERM)
+			j.requireStop(step)
+			j.RequireExit(byTerm)
+			j.requireCleanedUp()
+			require.Contains(t, j.file("log"), "stopped")
+			require.Contains(timing.Sensitive(t), j.file("out"), "stopping")
+		}
 	})
+}
+
+// The first stage survives TERM, and the second reads nothing.
+func TestAStageThatIsBusyGetsTermBesideItsWriter(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "dash"}.launch(t, "", twoSteps("{ trap : TERM; echo item; $P writer stubborn; } | ($P reader; exit)"))
+	writer, reader := j.pair("writer")
+	j.Signal(syscall.SIGTERM)
+	clitest.Await(t, "the reader's end", reader.death)
+	j.requireStop(writer)
+	j.RequireExit(byTerm)
+	j.requireCleanedUp()
+}
+
+func TestAStepThatIsSparedKeepsItsFilter(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "bash"}.launch(t, "", "trap 'exit 3' TERM; $P step stubborn </dev/null | $P filter stubborn")
+	step, filter := j.pair("step")
+	j.Signal(syscall.SIGTERM)
+	require.Never(t, func() bool { return len(filter.said) > 0 }, time.Second, 10*time.Millisecond, "the filter was signalled")
+	step.exit(0)
+	filter.exit(0)
+	j.RequireExit(3)
 }
 
 // timeout signals its whole group, and exits with its child.

@@ -2,7 +2,7 @@ package run
 
 import (
 	"cmp"
-	"os"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -26,25 +26,27 @@ func (j *job) findForeground() (terminate func() error) {
 	if len(found) == 0 {
 		return nil
 	}
-	return func() (err error) {
-		for _, p := range found {
-			j.termed = append(append(j.termed, p.process), p.relaysTo()...)
-			err = cmp.Or(err, p.terminate())
+	return func() error {
+		for _, p := range found.reached() {
+			j.termed = append(j.termed, p.process)
 		}
-		return err
+		return found.terminate()
 	}
 }
 
-// foregroundProcess is a process that has to end before a trap can run.
+// foreground is the processes that have to end before a trap can run, in the order of their TERM.
+type foreground []foregroundProcess
+
 type foregroundProcess struct {
 	procStat
-	su      process   // its parent, if that passes TERM on
-	writers []process // of a filter in a pipeline: the programs before it that handle TERM
+	su      process    // its parent, if that passes TERM on
+	writers []process  // of a filter in a pipeline: the programs before it that handle TERM
+	below   foreground // its own
 }
 
-// foregroundOf returns the foreground of p, through further shells, and each parent before its
-// children. underTrap says that p is in the foreground of a shell with a trap.
-func foregroundOf(p procStat, underTrap bool) (found []foregroundProcess) {
+// foregroundOf returns the foreground of p. underTrap says that p is itself in the foreground of a
+// shell with a trap.
+func foregroundOf(p procStat, underTrap bool) (found foreground) {
 	diesOfTerm := underTrap && !p.catches(unix.SIGTERM) && !p.ignores(unix.SIGTERM)
 	switch {
 	case p.shell() != "" && (p.catches(unix.SIGTERM) || diesOfTerm): // bash catches it for EXIT, too
@@ -52,77 +54,95 @@ func foregroundOf(p procStat, underTrap bool) (found []foregroundProcess) {
 	case p.isSu():
 		for _, child := range p.children() {
 			if steps := foregroundOf(child, underTrap); child.shell() != "" && steps != nil {
-				found = append(append(found, foregroundProcess{procStat: child, su: p.process}), steps...)
+				found = append(found, foregroundProcess{procStat: child, su: p.process, below: steps})
 			}
 		}
 	case diesOfTerm: // as xargs and flock do, whose work would go on beside the clean-up
 		for _, child := range p.children() {
 			if child.session == p.session {
-				found = append(append(found, foregroundProcess{procStat: child}), foregroundOf(child, true)...)
+				found = append(found, foregroundProcess{procStat: child, below: foregroundOf(child, true)})
 			}
 		}
 	}
 	return found
 }
 
-// pipelineOf returns the stages of a pipeline, each with its foreground. The last stage comes first.
-// Otherwise it could see the end of its input and succeed, and the script would take a part of the
-// data for all.
-func pipelineOf(stages []procStat) (found []foregroundProcess) {
+// pipelineOf puts the last stage of a pipeline first. Otherwise it could see the end of its input
+// and succeed, and the script would take a part of the data for all.
+func pipelineOf(stages []procStat) (found foreground) {
 	var writers []process
 	for _, stage := range stages {
-		all := append([]foregroundProcess{{procStat: stage}}, foregroundOf(stage, true)...)
-		if len(all) == 1 && !stage.catches(unix.SIGTERM) && stage.hasPipe(unix.Stdin) {
-			all[0].writers = writers
+		p := foregroundProcess{procStat: stage, below: foregroundOf(stage, true)}
+		if isOfType(stage.file(unix.Stdin), fs.ModeNamedPipe) && (stage.onlyForked || !stage.catches(unix.SIGTERM)) {
+			p.writers = writers
 		}
-		for _, p := range all {
-			if p.catches(unix.SIGTERM) {
-				writers = append(writers, p.process)
+		for _, each := range (foreground{p}).reached() {
+			if each.catches(unix.SIGTERM) {
+				writers = append(writers, each.process)
 			}
 		}
-		found = append(all, found...)
+		found = slices.Insert(found, 0, p)
 	}
 	return found
 }
 
-// relaysTo returns the processes to which p will pass TERM on, although they may outlast it. timeout
-// signals its whole group.
-func (p procStat) relaysTo() (reached []process) {
-	if p.program != "timeout" {
-		return nil
-	}
-	for _, pid := range descendants(p.pid, readChildren) {
-		if group, _ := unix.Getpgid(pid); group == p.pid {
-			reached = append(reached, findProcess(pid))
+// reached returns all processes that terminate reaches. timeout passes TERM on to its whole group,
+// which may outlast it.
+func (f foreground) reached() (all []procStat) {
+	for _, p := range f {
+		all = append(append(all, p.procStat), p.below.reached()...)
+		if p.program != "timeout" {
+			continue
+		}
+		for _, pid := range descendants(p.pid, readChildren) {
+			if group, _ := unix.Getpgid(pid); group == p.pid {
+				stat, _ := readStat(pid)
+				all = append(all, stat)
+			}
 		}
 	}
-	return reached
+	return all
 }
 
-// terminate sees to it that p gets TERM.
-//
-// A filter such as tee gets it only after its writers have stopped, or their last words would kill
-// them with a broken pipe. We keep its input open until then, so that it cannot end with a success.
-// That goroutine ends soon after the job, at the latest.
-func (p foregroundProcess) terminate() error {
-	if p.su != (process{}) {
-		p.su.awaitRelay()
-		return nil
-	}
-	if p.writers != nil {
-		if input, err := os.OpenFile(p.descriptor(unix.Stdin), os.O_WRONLY|unix.O_NONBLOCK, 0); err == nil {
-			go func() {
-				defer input.Close()
-				for slices.ContainsFunc(p.writers, process.runs) {
-					time.Sleep(jobInterval)
-				}
-				time.Sleep(lastWords)
-				_ = p.signal(unix.SIGTERM)
-			}()
-			return nil
+// terminate sees to it that each process gets TERM, and a parent before its children.
+func (f foreground) terminate() (err error) {
+	for _, p := range f {
+		switch {
+		case p.su != process{}:
+			p.su.awaitRelay()
+		case p.postpone():
+			continue
+		default:
+			err = cmp.Or(err, p.signal(unix.SIGTERM))
 		}
+		err = cmp.Or(err, p.below.terminate())
 	}
-	return p.signal(unix.SIGTERM)
+	return err
+}
+
+// postpone returns whether p is a filter, such as tee, that will get its TERM later. Its writers
+// would die of a broken pipe with their last words. We keep its input open meanwhile, so that it
+// cannot end with a success. The wait, and its goroutine, end soon after the writers have, or once p
+// leaves its input unread: such a stage does work of its own, and its writers may be waiting for it.
+func (p foregroundProcess) postpone() bool {
+	if p.writers == nil {
+		return false
+	}
+	input, err := unix.Open(p.descriptor(unix.Stdin), unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	go func() {
+		defer unix.Close(input)
+		for idle := time.Now(); time.Since(idle) < lastWords; time.Sleep(jobInterval) {
+			if unread, _ := unix.IoctlGetUint32(input, unix.TIOCINQ); unread == 0 && slices.ContainsFunc(p.writers, process.runs) {
+				idle = time.Now()
+			}
+		}
+		p.writers = nil
+		_ = foreground{p}.terminate()
+	}()
+	return true
 }
 
 // maxRelay is how long su may take to pass a signal on.

@@ -28,21 +28,29 @@ func (p process) shell() string {
 	return ""
 }
 
-// foregroundChildren returns the children for which a shell waits, in the order of their start. They
-// are one pipeline, so all but the last feed a pipe.
+// foregroundChildren returns the children for which a shell waits, in the order of their start: its
+// latest child, and those that feed it through pipes. If one of them is in doubt, so are all.
 func (p procStat) foregroundChildren() (stages []procStat) {
-	candidates := slices.DeleteFunc(p.children(), func(child procStat) bool { return !child.looksForegroundTo(p) })
-	for i, child := range candidates {
-		last := candidates[len(candidates)-1]
-		feeds := func(fd int) bool { return child.hasPipe(fd) && !child.hasOpen(fd, p.descriptor(fd)) }
+	var inputs []fs.FileInfo
+	var others []procStat
+	shellsInputs := p.pipes(readOnly)
+	for _, child := range slices.Backward(p.children()) {
 		switch {
-		case i == len(candidates)-1, feeds(unix.Stdout), feeds(unix.Stderr):
-			stages = append(stages, child)
-		case child.hasOpen(unix.Stdin, last.descriptor(unix.Stdin)):
-			// The & of child has left no trace, as under bash in a loop with redirected input. The last
-			// one was started in the same way.
+		case stages != nil && child.writesTo(shellsInputs): // <(task), for which the shell does not wait
+		case stages != nil && !child.writesTo(inputs):
+			others = append(others, child)
+		case !child.looksForegroundTo(p):
 			return nil
+		default:
+			stages, inputs = slices.Insert(stages, 0, child), append(inputs, child.pipes(readOnly)...)
 		}
+	}
+	// The other children are in the background. One that has no trace of that, as under bash in a loop
+	// with redirected input, may have been started just like the latest.
+	if slices.ContainsFunc(others, func(other procStat) bool {
+		return other.looksForegroundTo(p) && other.hasOpen(unix.Stdin, stages[0].descriptor(unix.Stdin))
+	}) {
+		return nil
 	}
 	return stages
 }
@@ -58,40 +66,57 @@ func (p procStat) looksForegroundTo(shell procStat) bool {
 		return false
 	case ownGroup != shellsGroup && p.session == shell.session && p.program != "timeout":
 		return false // after set -m, & leaves no trace
-	case p.readsOutputOf(shell.process):
-		return false // the clean-up would die of a broken pipe
+	case p.hasOneOf(unix.Stdin, shell.pipes(writeOnly)):
+		return false // after exec > >(tee log), the clean-up would die of a broken pipe
+	case isOfType(p.file(unix.Stdin), fs.ModeSocket) && !p.hasOpen(unix.Stdin, shell.descriptor(unix.Stdin)):
+		return false // ksh joins a pipeline by sockets, whose other end does not show
 	case shell.shell() == "zsh": // its & leaves stdin as it is
 		return !p.catches(unix.SIGINT)
 	case p.catches(unix.SIGINT), shell.shell() == "bash", shell.ignores(unix.SIGQUIT):
 		// Either p has undone the traces in its signals, as servers do, or its shell is bash, under
-		// any name, which undoes them in a subshell. We may not look at the stdin of another user's process.
+		// any name, which undoes them in a subshell. We may not look at the stdin of another user's
+		// process.
 		mode := p.accessMode(unix.Stdin)
 		reopened := p.hasOpen(unix.Stdin, os.DevNull) && mode != shell.accessMode(unix.Stdin)
-		_, err := os.Stat(p.descriptor(unix.Stdin))
-		return err == nil && !reopened && !p.hasOwnNullStdin(shell)
+		return p.file(unix.Stdin) != nil && !reopened && !p.hasOwnNullStdin(shell)
 	}
 	return true
 }
 
-// readsOutputOf returns whether a shell writes to p's stdin, as after exec > >(tee log).
-func (p process) readsOutputOf(shell process) bool {
-	const writeOnly = 0o200
-	return slices.ContainsFunc(numberedEntries(fmt.Sprintf("/proc/%d/fd", shell.pid)), func(fd int) bool {
-		return shell.accessMode(fd) == writeOnly && shell.hasOpen(fd, p.descriptor(unix.Stdin)) && !shell.hasOpen(fd, os.DevNull)
-	})
-}
+// The access modes of a descriptor, as its link in /proc shows them.
+const readOnly, writeOnly fs.FileMode = 0o400, 0o200
 
-func (p process) hasPipe(fd int) bool {
-	file, err := os.Stat(p.descriptor(fd))
-	return err == nil && file.Mode()&fs.ModeNamedPipe != 0
-}
-
-// accessMode returns whether a descriptor of p is open for reading and for writing, as a file's
-// permissions for its owner.
 func (p process) accessMode(fd int) fs.FileMode {
 	link, err := os.Lstat(p.descriptor(fd))
 	if err != nil {
 		return 0
 	}
-	return link.Mode() & 0o600
+	return link.Mode() & (readOnly | writeOnly)
 }
+
+// pipes returns those that p has open in one mode.
+func (p process) pipes(mode fs.FileMode) (found []fs.FileInfo) {
+	for _, fd := range numberedEntries(fmt.Sprintf("/proc/%d/fd", p.pid)) {
+		if file := p.file(fd); isOfType(file, fs.ModeNamedPipe) && p.accessMode(fd) == mode {
+			found = append(found, file)
+		}
+	}
+	return found
+}
+
+func (p process) writesTo(pipes []fs.FileInfo) bool {
+	return p.hasOneOf(unix.Stdout, pipes) || p.hasOneOf(unix.Stderr, pipes)
+}
+
+func (p process) hasOneOf(fd int, files []fs.FileInfo) bool {
+	its := p.file(fd)
+	return slices.ContainsFunc(files, func(file fs.FileInfo) bool { return os.SameFile(its, file) })
+}
+
+// file returns what a descriptor of p leads to; nil if we may not look.
+func (p process) file(fd int) fs.FileInfo {
+	file, _ := os.Stat(p.descriptor(fd))
+	return file
+}
+
+func isOfType(file fs.FileInfo, t fs.FileMode) bool { return file != nil && file.Mode()&t != 0 }
