@@ -62,6 +62,7 @@ func TestTermStopsAScriptWithATrap(t *testing.T) {
 			"x=$($P step stubborn)",
 			"($P step stubborn; $P second)",
 			"$P step stubborn | $P filter stubborn",
+			"{ $P step stubborn >dump 2>&1; $P second; } | tee out",
 			"timeout 60 $P step stubborn",
 			"echo stubborn | env xargs $P step",
 			shell.line + ` -c '$P step stubborn; $P second'`,
@@ -280,6 +281,23 @@ func TestAStageThatIsBusyGetsTermBesideItsWriter(t *testing.T) {
 	j.requireStop(writer)
 	j.RequireExit(byTerm)
 	j.requireCleanedUp()
+}
+
+func TestALoopThatFiltersStopsWithTheStepThatItHasBegunSince(t *testing.T) {
+	t.Parallel()
+	j := wrapper{line: "dash"}.launch(t, "--grace 15s", "trap '$P cleanup; exit 3' TERM; $P helper &\n"+
+		"{ trap 'echo item' TERM; $P first stubborn; $P last; } | while read x; do $P step stubborn; done")
+	helper, first := j.pair("helper")
+	j.Signal(syscall.SIGTERM)
+	j.requireStop(first)
+	last, step := j.pair("last")
+	last.exit(0)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM before the end of the clean-up", step.said))
+	j.next().exit(0)
+	clitest.Await(t, "the end of the leftovers", helper.death)
+	requireSpared(t, step)
+	step.exit(0)
+	j.RequireExit(3)
 }
 
 func TestAStepThatIsSparedKeepsItsFilter(t *testing.T) {

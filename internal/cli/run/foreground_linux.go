@@ -27,10 +27,18 @@ func (j *job) findForeground() (terminate func() error) {
 		return nil
 	}
 	return func() error {
-		for _, p := range found.reached() {
-			j.termed = append(j.termed, p.process)
-		}
-		return found.terminate()
+		j.noteTerm(found)
+		return j.terminate(found)
+	}
+}
+
+// noteTerm records that processes get TERM, so that they get no other as leftovers.
+func (j *job) noteTerm(f foreground) {
+	reached := f.reached()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, p := range reached {
+		j.termed = append(j.termed, p.process)
 	}
 }
 
@@ -86,7 +94,7 @@ func pipelineOf(stages []procStat) (found foreground) {
 	return found
 }
 
-// reached returns all processes that terminate reaches. timeout passes TERM on to its whole group,
+// reached returns all processes that job.terminate reaches. timeout passes TERM on to its whole group,
 // which may outlast it.
 func (f foreground) reached() (all []procStat) {
 	for _, p := range f {
@@ -105,17 +113,17 @@ func (f foreground) reached() (all []procStat) {
 }
 
 // terminate sees to it that each process gets TERM, and a parent before its children.
-func (f foreground) terminate() (err error) {
+func (j *job) terminate(f foreground) (err error) {
 	for _, p := range f {
 		switch {
 		case p.su != process{}:
 			p.su.awaitRelay()
-		case p.postpone():
+		case j.postpone(p):
 			continue
 		default:
 			err = cmp.Or(err, p.signal(unix.SIGTERM))
 		}
-		err = cmp.Or(err, p.below.terminate())
+		err = cmp.Or(err, j.terminate(p.below))
 	}
 	return err
 }
@@ -124,7 +132,7 @@ func (f foreground) terminate() (err error) {
 // would die of a broken pipe with their last words. We keep its input open meanwhile, so that it
 // cannot end with a success. The wait, and its goroutine, end soon after the writers have, or once p
 // leaves its input unread: such a stage does work of its own, and its writers may be waiting for it.
-func (p foregroundProcess) postpone() bool {
+func (j *job) postpone(p foregroundProcess) bool {
 	if p.writers == nil {
 		return false
 	}
@@ -134,13 +142,18 @@ func (p foregroundProcess) postpone() bool {
 	}
 	go func() {
 		defer unix.Close(input)
-		for idle := time.Now(); time.Since(idle) < lastWords; time.Sleep(jobInterval) {
+		// The pauses are added up, because the clock runs on while a busy machine stalls p, too.
+		for paused := time.Duration(0); paused < lastWords; paused += jobInterval {
+			time.Sleep(jobInterval)
 			if unread, _ := unix.IoctlGetUint32(input, unix.TIOCINQ); unread == 0 && slices.ContainsFunc(p.writers, process.runs) {
-				idle = time.Now()
+				paused = 0
 			}
 		}
-		p.writers = nil
-		_ = foreground{p}.terminate()
+		if now, _ := readStat(p.pid); now.process == p.process { // a loop may be at a later step
+			due := foreground{{procStat: now, below: foregroundOf(now, true)}}
+			j.noteTerm(due)
+			_ = j.terminate(due)
+		}
 	}()
 	return true
 }
@@ -162,6 +175,8 @@ func (p process) awaitRelay() {
 func (j *job) terminateOrphans() (err error) {
 	members := j.members() // first, or a child that is started meanwhile would not be spared
 	spared := map[int]bool{}
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.termed = slices.DeleteFunc(j.termed, func(p process) bool { return !p.runs() })
 	for _, p := range j.termed {
 		if !spared[p.pid] {

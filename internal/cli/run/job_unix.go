@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,9 +26,8 @@ type job struct {
 
 	groupEnded atomic.Bool // its number may be another group's by now
 
-	// termed are the processes besides the command that have had TERM one by one. Only the supervisor
-	// uses it.
-	termed []process
+	mu     sync.Mutex // guards termed
+	termed []process  // those besides the command that get TERM one by one
 }
 
 // process identifies a process, even after its PID was reused.

@@ -31,13 +31,16 @@ func (p process) shell() string {
 // foregroundChildren returns the children for which a shell waits, in the order of their start: its
 // latest child, and those that feed it through pipes. If one of them is in doubt, so are all.
 func (p procStat) foregroundChildren() (stages []procStat) {
-	var inputs []fs.FileInfo
+	var inputs pipes
 	var others []procStat
-	shellsInputs := p.pipes(readOnly)
+	shellsInputs, inherited := p.pipes(readOnly), p.pipes(writeOnly)
 	for _, child := range slices.Backward(p.children()) {
+		// Any descriptor counts, because a subshell moves its stdout aside for a redirection.
+		outputs := slices.DeleteFunc(child.pipes(writeOnly), inherited.has)
 		switch {
-		case stages != nil && child.writesTo(shellsInputs): // <(task), for which the shell does not wait
-		case stages != nil && !child.writesTo(inputs):
+		case stages != nil && slices.ContainsFunc(outputs, shellsInputs.has):
+			// The shell does not wait for <(task).
+		case stages != nil && !slices.ContainsFunc(outputs, inputs.has):
 			others = append(others, child)
 		case !child.looksForegroundTo(p):
 			return nil
@@ -66,7 +69,7 @@ func (p procStat) looksForegroundTo(shell procStat) bool {
 		return false
 	case ownGroup != shellsGroup && p.session == shell.session && p.program != "timeout":
 		return false // after set -m, & leaves no trace
-	case p.hasOneOf(unix.Stdin, shell.pipes(writeOnly)):
+	case shell.pipes(writeOnly).has(p.file(unix.Stdin)):
 		return false // after exec > >(tee log), the clean-up would die of a broken pipe
 	case isOfType(p.file(unix.Stdin), fs.ModeSocket) && !p.hasOpen(unix.Stdin, shell.descriptor(unix.Stdin)):
 		return false // ksh joins a pipeline by sockets, whose other end does not show
@@ -94,23 +97,20 @@ func (p process) accessMode(fd int) fs.FileMode {
 	return link.Mode() & (readOnly | writeOnly)
 }
 
+type pipes []fs.FileInfo
+
+func (all pipes) has(file fs.FileInfo) bool {
+	return slices.ContainsFunc(all, func(pipe fs.FileInfo) bool { return os.SameFile(pipe, file) })
+}
+
 // pipes returns those that p has open in one mode.
-func (p process) pipes(mode fs.FileMode) (found []fs.FileInfo) {
+func (p process) pipes(mode fs.FileMode) (found pipes) {
 	for _, fd := range numberedEntries(fmt.Sprintf("/proc/%d/fd", p.pid)) {
 		if file := p.file(fd); isOfType(file, fs.ModeNamedPipe) && p.accessMode(fd) == mode {
 			found = append(found, file)
 		}
 	}
 	return found
-}
-
-func (p process) writesTo(pipes []fs.FileInfo) bool {
-	return p.hasOneOf(unix.Stdout, pipes) || p.hasOneOf(unix.Stderr, pipes)
-}
-
-func (p process) hasOneOf(fd int, files []fs.FileInfo) bool {
-	its := p.file(fd)
-	return slices.ContainsFunc(files, func(file fs.FileInfo) bool { return os.SameFile(its, file) })
 }
 
 // file returns what a descriptor of p leads to; nil if we may not look.

@@ -227,7 +227,8 @@ func (s *supervisor) terminate(left time.Duration) {
 }
 
 // withForeground calls terminateCommand. If the command is a script with a trap, it then sends TERM
-// to the programs in its foreground. Only the first TERM does, for a later one would hit the clean-up.
+// to the programs in its foreground. Only the first TERM does, for a later one would hit the
+// clean-up.
 func (s *supervisor) withForeground(terminateCommand func() error) error {
 	var terminateForeground func() error
 	if s.routing.direct == allButInterrupt && s.stage == commandRuns && s.termed == reachNone {
