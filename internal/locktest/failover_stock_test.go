@@ -220,7 +220,8 @@ func TestOnlyAnOnlyNodeThatHasHadAReplicaIsProbed(t *testing.T) {
 		probed, advised bool
 	}
 	inBubbles(t, map[string]row{
-		"an only node":      {nodes: 1, replicas: 1, probed: true},
+		"an only node":      {nodes: 1, replicas: 2, probed: true},
+		"with one replica":  {nodes: 1, replicas: 1, probed: true, advised: true},
 		"without a replica": {nodes: 1},
 		"three nodes":       {nodes: 3, replicas: 1, advised: true},
 	}, func(t *testing.T, _ string, r row) {
