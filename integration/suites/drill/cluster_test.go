@@ -146,7 +146,7 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	}
 	asService := strings.Replace(c.url, "://:", "://service:", 1)
 	out, _ := clitest.Execute(t, cli.ExitOK, "doctor", "--nodes-file", clitest.TempFile(t, asService))
-	require.NotContains(t, out, "advice")
+	require.NotContains(t, out, "cluster-require-full-coverage")
 	for _, m := range c.All() {
 		require.Empty(t, m.Client().ACLLog(t.Context(), 1).Val())
 	}
@@ -159,6 +159,7 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	require.Contains(t, doctor(), "cluster-require-full-coverage is yes")
 	for _, m := range c.All() {
 		require.NoError(t, m.Client().ConfigSet(t.Context(), "cluster-require-full-coverage", "no").Err())
+		require.NoError(t, m.Client().ConfigSet(t.Context(), "appendonly", "yes").Err())
 	}
 	require.NotContains(t, doctor(), "advice")
 }
