@@ -5,12 +5,14 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fencesqltest/snippets"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,6 +42,7 @@ func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 		const payments = 25
 		store := s.newStore(s.db)
 		var workers []func() error
+		var credited atomic.Int64
 		for w := range 2 {
 			payer, pool := s.own(fmt.Sprint("payer", w)), s.newPool()
 			credit := func(ctx context.Context, tx txn) error {
@@ -52,6 +55,7 @@ func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 				for paid := 0; paid < payments; {
 					if err := store.Tx(payer, credit); err == nil {
 						paid++
+						credited.Add(1)
 					} else if payer.Err() != nil || !fencesql.IsConflict(err) && !errors.Is(err, redlock.ErrHeld) {
 						return err
 					}
@@ -59,7 +63,12 @@ func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 				return nil
 			}))
 		}
-		require.NoError(t, errors.Join(workers[0](), workers[1]()))
+		err := errors.Join(workers[0](), workers[1]())
+		require.GreaterOrEqual(t, s.balance(), 100+credited.Load(), "an update was lost")
+		if errors.Is(err, context.DeadlineExceeded) { // a busy machine makes too few payments
+			require.NoError(timing.Sensitive(t), err)
+		}
+		require.NoError(t, err)
 		require.EqualValues(t, 100+2*payments, s.balance(), "an update was lost")
 	})
 }
