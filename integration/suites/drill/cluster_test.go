@@ -143,10 +143,11 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	// A user that may not read the setting is not refused, which ACL LOG would show.
 	for _, m := range c.All() {
 		require.NoError(t, m.Client().ACLSetUser(t.Context(), "service", "on", ">"+clusterPassword, "~*", "&*", "+@all", "-config").Err())
+		require.NoError(t, m.Client().ConfigSet(t.Context(), "appendonly", "yes").Err()) // or doctor advises that
 	}
 	asService := strings.Replace(c.url, "://:", "://service:", 1)
 	out, _ := clitest.Execute(t, cli.ExitOK, "doctor", "--nodes-file", clitest.TempFile(t, asService))
-	require.NotContains(t, out, "cluster-require-full-coverage")
+	require.NotContains(t, out, "advice")
 	for _, m := range c.All() {
 		require.Empty(t, m.Client().ACLLog(t.Context(), 1).Val())
 	}
@@ -159,7 +160,6 @@ func TestACrashInAClusterShowsTheRefusalsOfFullCoverage(t *testing.T) {
 	require.Contains(t, doctor(), "cluster-require-full-coverage is yes")
 	for _, m := range c.All() {
 		require.NoError(t, m.Client().ConfigSet(t.Context(), "cluster-require-full-coverage", "no").Err())
-		require.NoError(t, m.Client().ConfigSet(t.Context(), "appendonly", "yes").Err())
 	}
 	require.NotContains(t, doctor(), "advice")
 }
